@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tidemark/tidemark/service/auth"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -27,6 +28,9 @@ func (a api) status(ctx context.Context) *pb.Status {
 	warnings = append(warnings, a.config.Engine.CompactionErr())
 	warnings = append(warnings, a.config.Engine.Usage().Warnings()...)
 	warnings = append(warnings, a.groups.Warnings()...)
+	if a.inTouch(a.config.Engine.Coordinator()) { // otherwise no transaction can end, and this member's list may be old
+		warnings = append(warnings, stuckTransactions(a.transactions().Unfinished(), time.Now())...)
+	}
 	warnings = append(warnings, a.crowding()...)
 	warnings = append(warnings, a.laggards(status)...)
 	for _, err := range warnings {

@@ -123,7 +123,7 @@ func TestClientTailsAcrossGapsToNewRecords(t *testing.T) {
 func TestGetOfACompactedOffsetIsNotFound(t *testing.T) {
 	r := startGapped(t)
 	for offset := range uint64(gappedEnd + 2) {
-		want := fmt.Sprintf(`^404 {"error":{"reason":"COMPACTED",.* at offset %d"`, offset)
+		want := fmt.Sprintf(`^404 {"error":{"reason":"COMPACTED",.* at offset %d,`, offset)
 		if slices.Contains(survivors, offset) {
 			want = fmt.Sprintf("^200 %d$", offset)
 		} else if offset >= gappedEnd {

@@ -45,5 +45,6 @@
 //	samelog.go  keeps a reader over plain HTTP from going on in another log of the same name
 //	health.go   /livez, /readyz and grpc.health.v1; certificates.go warns of expiries
 //	metrics.go  /metrics; lag.go has the lag of groups, clustermetrics.go the leaders
+//	transactions.go  lists, aborts, metrics and warnings; isolation.go keeps uncommitted records from readers
 //	page.go     the page at /
 package server

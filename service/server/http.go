@@ -35,6 +35,7 @@ func (s *Server) mountHTTP() {
 	s.route("PUT /v1/logs/{log}", (*exchange).putLog)
 	s.route("DELETE /v1/logs/{log}", (*exchange).deleteLog)
 	s.mountGroups()
+	s.route("GET /v1/transactions", (*exchange).listTransactions, "prefix", "all", "stale")
 	s.route("GET /v1/status", (*exchange).status)
 	s.route("GET /metrics", (*exchange).metrics)
 	s.mux.HandleFunc("GET /livez", s.livez)
@@ -198,6 +199,15 @@ func (x *exchange) consistency() pb.Consistency {
 		x.invalid("consistency is %.40q, want committed or linearizable", text)
 	}
 	return pb.Consistency_CONSISTENCY_COMMITTED
+}
+
+// flag returns a parameter that is true or false. It is false if it is absent.
+func (x *exchange) flag(name string) bool {
+	text := x.query.Get(name)
+	if x.query.Has(name) && text != "true" && text != "false" {
+		x.invalid("%s is %.40q, want true or false", name, text)
+	}
+	return text == "true"
 }
 
 func (x *exchange) readUncommitted() bool {

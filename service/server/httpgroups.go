@@ -40,12 +40,12 @@ func inGroup(serve func(x *exchange, name string) error) func(*exchange) error {
 }
 
 func (x *exchange) listGroups() error {
-	prefix, stale := x.query.Get("prefix"), x.query.Get("stale")
-	if x.query.Has("stale") && stale != "true" && stale != "false" {
-		return reason.New(reason.Invalid, "stale is %.40q, want true or false", stale)
+	prefix, stale := x.query.Get("prefix"), x.flag("stale")
+	if x.err != nil {
+		return x.err
 	}
 	answer, err := x.api.ListGroups(x.r.Context(), &pb.ListGroupsRequest{Prefix: prefix})
-	if stale == "true" && reason.Of(err) == reason.NotLeader {
+	if stale && reason.Of(err) == reason.NotLeader {
 		answer, err = x.savedGroups(prefix)
 	}
 	if err != nil {

@@ -88,7 +88,7 @@ func (m *metrics) attach(s *Server) {
 	// This gzip takes half the time of the one in promhttp. The options are valid.
 	compress, _ := gzhttp.NewWrapper(gzhttp.EnableZstd(false), gzhttp.AcceptWildcards(true))
 	m.handler = compress(promhttp.HandlerFor(all, promhttp.HandlerOpts{MaxRequestsInFlight: 4, DisableCompression: true}))
-	m.registry.MustRegister(lags{s.config.Engine}, usage{s.config.Engine})
+	m.registry.MustRegister(lags{s.config.Engine}, openTransactions{s.config.Engine}, usage{s.config.Engine})
 	if s.config.Engine.Clustered() {
 		m.registry.MustRegister(detail.apply(clusterMetrics{s}))
 	}

@@ -15,7 +15,7 @@ var pageFiles embed.FS
 // The page is one document, with its style and its script inside.
 var (
 	pageStyle  = pageText("style.css")
-	pageScript = `"use strict";` + "\n" + pageText("text.js", "requests.js", "members.js", "logs.js", "settings.js", "records.js", "tail.js", "jump.js", "groups.js", "main.js")
+	pageScript = `"use strict";` + "\n" + pageText("text.js", "requests.js", "members.js", "logs.js", "settings.js", "records.js", "tail.js", "jump.js", "groups.js", "transactions.js", "main.js")
 	page       = strings.NewReplacer("<style>", "<style>"+pageStyle, "<script>", "<script>"+pageScript).Replace(pageText("index.html"))
 )
 

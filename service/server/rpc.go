@@ -16,7 +16,9 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-var services = []string{rpc.LogServiceName, rpc.AdminServiceName, rpc.ProducerServiceName, rpc.BackupServiceName, rpc.PlacementServiceName}
+var services = []string{
+	rpc.LogServiceName, rpc.AdminServiceName, rpc.ProducerServiceName, rpc.TransactionServiceName, rpc.BackupServiceName, rpc.PlacementServiceName,
+}
 
 // mountRPC serves api over gRPC, gRPC-Web and Connect.
 //
@@ -27,6 +29,7 @@ func (s *Server) mountRPC() {
 	rpc.RegisterLogServiceHandler(methods, api{s})
 	rpc.RegisterAdminServiceHandler(methods, api{s})
 	rpc.RegisterProducerServiceHandler(methods, api{s})
+	rpc.RegisterTransactionServiceHandler(methods, api{s})
 	rpc.RegisterBackupServiceHandler(methods, api{s})
 	rpc.RegisterPlacementServiceHandler(methods, api{s})
 	methods.Register(s.healthMethods()...)

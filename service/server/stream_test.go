@@ -325,7 +325,7 @@ func TestHealthAndReflection(t *testing.T) {
 		names, err := stream.ListServices()
 		stream.Close()
 		require.Equal(t, reflection, err == nil, err)
-		require.Equal(t, reflection, len(names) == 5)
+		require.Equal(t, reflection, len(names) == 6)
 	}
 }
 

@@ -232,7 +232,7 @@ func TestPageTellsSkippedRecordsFromCompactedOnes(t *testing.T) {
 	tab.wait(".gap", "7 not shown")
 
 	tab.enter("#place", "5")
-	tab.wait("#remark", "Compaction has removed the record at offset 5.")
+	tab.wait("#remark", "Offset 5 has no record: it is compacted, aborted, or the end of a transaction.")
 	tab.wait("li:first-child .offset", "9")
 	tab.do(chromedp.Click(chromedp.CSS("#earlier")))
 	tab.wait("li:first-child .offset", "2")

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 )
@@ -184,5 +185,29 @@ func TestPageTakesManyLogsHugeOffsetsAndAHugeRecord(t *testing.T) {
 	tab.do(chromedp.KeyEvent("4611686018427387906\r"))
 	tab.wait(".value", "last")
 	tab.wait("#remark")
+	tab.requireQuiet()
+}
+
+func TestPageShowsTheOldestOpenTransactionAsText(t *testing.T) {
+	s := servertest.Start(t, servertest.Options{})
+	all := engine.TransactionsOf(s.Engine)
+	log, err := s.Engine.Log("default")
+	require.NoError(t, err)
+	ids := []string{"<img src=x onerror=alert(1)>", "later"}
+	for _, id := range ids {
+		p, err := all.Init(t.Context(), engine.TransactionStart{Producer: engine.TransactionProducer{Name: id}, Timeout: 10 * time.Minute})
+		require.NoError(t, err)
+		require.NoError(t, all.Add(t.Context(), p, []engine.TransactionPartition{{Log: log}}))
+	}
+	tab := pageOpen(t, s.URL)
+	tab.wait("#transactions .name", ids[0])
+	tab.waitFor(`/^Oldest of 2 open transactions: .* old · readers of default may wait/.test(document.querySelector("#transactions").textContent)`)
+	tab.shot("transaction")
+	tab.fitsPhone("transaction-phone")
+	for _, id := range ids {
+		_, err := all.Abort(t.Context(), id)
+		require.NoError(t, err)
+	}
+	tab.wait("#transactions", "No transaction is open.")
 	tab.requireQuiet()
 }

@@ -246,7 +246,7 @@ func (r row) checkOnServer(s *site, c *caller, p protocol) (cells int) {
 // A new method or route fails this test until it has its place in the table.
 func TestTheTableHasEachMethodAndRoute(t *testing.T) {
 	var have []string
-	for _, o := range slices.Concat(logOperations, serverOperations, groupOperations) {
+	for _, o := range slices.Concat(logOperations, serverOperations, groupOperations, transactionOperations) {
 		route, _, _ := strings.Cut(o.route, "?")
 		have = append(have, o.method, strings.Replace(route, "/0", "/{offset}", 1))
 	}

@@ -31,11 +31,12 @@ class Excerpt {
     clearTimeout(this.timer);
     showState("loading", "");
     try {
-      const {start_offset: start, high_watermark: end} = await bounds(this.partition, "", signal);
+      const {start_offset: start, high_watermark: end, durable_end: durable} = await bounds(this.partition, "", signal);
       let from = this.offset, remark = "";
       if (minus(from, end) >= 0) {
         from = minus(end, start) > 0 ? minus(end, 1) : end;
-        remark = `Offset ${number(this.offset)} has no record yet. The next record gets offset ${number(end)}.`;
+        remark = durable ? `The records from offset ${number(end)} on wait for an open transaction.` :
+          `Offset ${number(this.offset)} has no record yet. The next record gets offset ${number(end)}.`;
       } else if (minus(from, start) < 0) {
         from = start;
         remark = `Offset ${number(this.offset)} is trimmed. The log starts at offset ${number(start)}.`;
@@ -44,7 +45,7 @@ class Excerpt {
       signal.throwIfAborted();
       $("records").replaceChildren(...page.records.map(recordRow));
       $("records").scrollTop = 0;
-      say($("remark"), remark || (firstShown() === from ? "" : `Compaction has removed the record at offset ${number(from)}.`));
+      say($("remark"), remark || (firstShown() === from ? "" : `Offset ${number(from)} has no record: it is compacted, aborted, or the end of a transaction.`));
       this.next = page.next_offset;
       this.recordLength = page.length / (page.records.length || 1);
       $("earlier").ariaDisabled = minus(from, start) <= 0;

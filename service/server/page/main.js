@@ -14,6 +14,7 @@ async function poll() {
       show();
       tail?.catchUp();
       pollGroups();
+      pollTransactions();
     }
   } catch (error) {
     if (error.reason === "UNAUTHENTICATED") return askForToken(error);
@@ -58,7 +59,7 @@ function askForToken(error) {
   showLogs();
   showGroups();
   showMembers({members: []});
-  for (const id of ["readers", "settings", "commits", "consumer-rows", "group-title"]) $(id).replaceChildren();
+  for (const id of ["transactions", "readers", "settings", "commits", "consumer-rows", "group-title"]) $(id).replaceChildren();
   mayMonitor = true;
   $("none").hidden = $("search").hidden = true;
   $("login").hidden = false;

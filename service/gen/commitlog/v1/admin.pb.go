@@ -1836,6 +1836,291 @@ func (x *ProducerInfo) GetUsedMs() int64 {
 	return 0
 }
 
+type ListTransactionsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Prefix        string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"` // of the ids
+	All           bool                   `protobuf:"varint,2,opt,name=all,proto3" json:"all,omitempty"`      // all ids, sorted. Otherwise only the unfinished transactions, oldest first
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListTransactionsRequest) Reset() {
+	*x = ListTransactionsRequest{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListTransactionsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListTransactionsRequest) ProtoMessage() {}
+
+func (x *ListTransactionsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListTransactionsRequest.ProtoReflect.Descriptor instead.
+func (*ListTransactionsRequest) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *ListTransactionsRequest) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
+}
+
+func (x *ListTransactionsRequest) GetAll() bool {
+	if x != nil {
+		return x.All
+	}
+	return false
+}
+
+type AbortTransactionRequest struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	TransactionalId string                 `protobuf:"bytes,1,opt,name=transactional_id,json=transactionalId,proto3" json:"transactional_id,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *AbortTransactionRequest) Reset() {
+	*x = AbortTransactionRequest{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AbortTransactionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AbortTransactionRequest) ProtoMessage() {}
+
+func (x *AbortTransactionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AbortTransactionRequest.ProtoReflect.Descriptor instead.
+func (*AbortTransactionRequest) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *AbortTransactionRequest) GetTransactionalId() string {
+	if x != nil {
+		return x.TransactionalId
+	}
+	return ""
+}
+
+type TransactionList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Transactions  []*TransactionInfo     `protobuf:"bytes,1,rep,name=transactions,proto3" json:"transactions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TransactionList) Reset() {
+	*x = TransactionList{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TransactionList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TransactionList) ProtoMessage() {}
+
+func (x *TransactionList) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TransactionList.ProtoReflect.Descriptor instead.
+func (*TransactionList) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *TransactionList) GetTransactions() []*TransactionInfo {
+	if x != nil {
+		return x.Transactions
+	}
+	return nil
+}
+
+// TransactionInfo is a transactional id with its last transaction.
+type TransactionInfo struct {
+	state           protoimpl.MessageState  `protogen:"open.v1"`
+	TransactionalId string                  `protobuf:"bytes,1,opt,name=transactional_id,json=transactionalId,proto3" json:"transactional_id,omitempty"`
+	State           string                  `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`                           // Kafka's: Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit or CompleteAbort
+	AgeMs           *uint64                 `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3,oneof" json:"age_ms,omitempty"`       // only if it is unfinished: the time since it began
+	TimeoutMs       uint32                  `protobuf:"varint,4,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"` // at this age, the coordinator aborts an ongoing transaction
+	Partitions      []*TransactionPartition `protobuf:"bytes,5,rep,name=partitions,proto3" json:"partitions,omitempty"`                 // while it is unfinished
+	Groups          []string                `protobuf:"bytes,6,rep,name=groups,proto3" json:"groups,omitempty"`                         // while it is ongoing: those for which it commits offsets
+	UsedMs          int64                   `protobuf:"zigzag64,7,opt,name=used_ms,json=usedMs,proto3" json:"used_ms,omitempty"`        // the last change; ms since 1970
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *TransactionInfo) Reset() {
+	*x = TransactionInfo{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TransactionInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TransactionInfo) ProtoMessage() {}
+
+func (x *TransactionInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TransactionInfo.ProtoReflect.Descriptor instead.
+func (*TransactionInfo) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *TransactionInfo) GetTransactionalId() string {
+	if x != nil {
+		return x.TransactionalId
+	}
+	return ""
+}
+
+func (x *TransactionInfo) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *TransactionInfo) GetAgeMs() uint64 {
+	if x != nil && x.AgeMs != nil {
+		return *x.AgeMs
+	}
+	return 0
+}
+
+func (x *TransactionInfo) GetTimeoutMs() uint32 {
+	if x != nil {
+		return x.TimeoutMs
+	}
+	return 0
+}
+
+func (x *TransactionInfo) GetPartitions() []*TransactionPartition {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *TransactionInfo) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *TransactionInfo) GetUsedMs() int64 {
+	if x != nil {
+		return x.UsedMs
+	}
+	return 0
+}
+
+type TransactionPartition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Log           string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
+	Partition     uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TransactionPartition) Reset() {
+	*x = TransactionPartition{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TransactionPartition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TransactionPartition) ProtoMessage() {}
+
+func (x *TransactionPartition) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TransactionPartition.ProtoReflect.Descriptor instead.
+func (*TransactionPartition) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *TransactionPartition) GetLog() string {
+	if x != nil {
+		return x.Log
+	}
+	return ""
+}
+
+func (x *TransactionPartition) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
 type GetStatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1844,7 +2129,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[28]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1856,7 +2141,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[28]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1869,7 +2154,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 type Status struct {
@@ -1896,7 +2181,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[29]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1908,7 +2193,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[29]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1921,7 +2206,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Status) GetClusterId() string {
@@ -2049,7 +2334,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[30]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2061,7 +2346,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[30]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2074,7 +2359,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Member) GetId() string {
@@ -2215,7 +2500,7 @@ type AddMemberRequest struct {
 
 func (x *AddMemberRequest) Reset() {
 	*x = AddMemberRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[31]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2227,7 +2512,7 @@ func (x *AddMemberRequest) String() string {
 func (*AddMemberRequest) ProtoMessage() {}
 
 func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[31]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2240,7 +2525,7 @@ func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMemberRequest.ProtoReflect.Descriptor instead.
 func (*AddMemberRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AddMemberRequest) GetId() string {
@@ -2281,7 +2566,7 @@ type UpdateMemberRequest struct {
 
 func (x *UpdateMemberRequest) Reset() {
 	*x = UpdateMemberRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[32]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2578,7 @@ func (x *UpdateMemberRequest) String() string {
 func (*UpdateMemberRequest) ProtoMessage() {}
 
 func (x *UpdateMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[32]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2591,7 @@ func (x *UpdateMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateMemberRequest.ProtoReflect.Descriptor instead.
 func (*UpdateMemberRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *UpdateMemberRequest) GetId() string {
@@ -2332,7 +2617,7 @@ type RemoveMemberRequest struct {
 
 func (x *RemoveMemberRequest) Reset() {
 	*x = RemoveMemberRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[33]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2344,7 +2629,7 @@ func (x *RemoveMemberRequest) String() string {
 func (*RemoveMemberRequest) ProtoMessage() {}
 
 func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[33]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2357,7 +2642,7 @@ func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMemberRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RemoveMemberRequest) GetId() string {
@@ -2376,7 +2661,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[34]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2388,7 +2673,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[34]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2401,7 +2686,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -2422,7 +2707,7 @@ type PromoteRequest struct {
 
 func (x *PromoteRequest) Reset() {
 	*x = PromoteRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[35]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2434,7 +2719,7 @@ func (x *PromoteRequest) String() string {
 func (*PromoteRequest) ProtoMessage() {}
 
 func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[35]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2447,7 +2732,7 @@ func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PromoteRequest) GetId() string {
@@ -2482,7 +2767,7 @@ type PromoteResponse struct {
 
 func (x *PromoteResponse) Reset() {
 	*x = PromoteResponse{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[36]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2494,7 +2779,7 @@ func (x *PromoteResponse) String() string {
 func (*PromoteResponse) ProtoMessage() {}
 
 func (x *PromoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[36]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2507,7 +2792,7 @@ func (x *PromoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteResponse.ProtoReflect.Descriptor instead.
 func (*PromoteResponse) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PromoteResponse) GetStatus() *Status {
@@ -2552,7 +2837,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[37]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2564,7 +2849,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[37]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2577,7 +2862,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Loss) GetLog() string {
@@ -2636,7 +2921,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[38]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2648,7 +2933,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[38]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2661,7 +2946,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RebalanceRequest) GetDryRun() bool {
@@ -2707,7 +2992,7 @@ type ListMovesRequest struct {
 
 func (x *ListMovesRequest) Reset() {
 	*x = ListMovesRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[39]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2719,7 +3004,7 @@ func (x *ListMovesRequest) String() string {
 func (*ListMovesRequest) ProtoMessage() {}
 
 func (x *ListMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[39]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2732,7 +3017,7 @@ func (x *ListMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMovesRequest.ProtoReflect.Descriptor instead.
 func (*ListMovesRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 type CancelMovesRequest struct {
@@ -2743,7 +3028,7 @@ type CancelMovesRequest struct {
 
 func (x *CancelMovesRequest) Reset() {
 	*x = CancelMovesRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[40]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2755,7 +3040,7 @@ func (x *CancelMovesRequest) String() string {
 func (*CancelMovesRequest) ProtoMessage() {}
 
 func (x *CancelMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[40]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2768,7 +3053,7 @@ func (x *CancelMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMovesRequest.ProtoReflect.Descriptor instead.
 func (*CancelMovesRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 type MoveList struct {
@@ -2784,7 +3069,7 @@ type MoveList struct {
 
 func (x *MoveList) Reset() {
 	*x = MoveList{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[41]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2796,7 +3081,7 @@ func (x *MoveList) String() string {
 func (*MoveList) ProtoMessage() {}
 
 func (x *MoveList) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[41]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2809,7 +3094,7 @@ func (x *MoveList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveList.ProtoReflect.Descriptor instead.
 func (*MoveList) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *MoveList) GetMoves() []*Move {
@@ -2865,7 +3150,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[42]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2877,7 +3162,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[42]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2890,7 +3175,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Move) GetLog() string {
@@ -3125,7 +3410,29 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\rR\x05epoch\x12\x17\n" +
-	"\aused_ms\x18\x04 \x01(\x12R\x06usedMs\"\x12\n" +
+	"\aused_ms\x18\x04 \x01(\x12R\x06usedMs\"C\n" +
+	"\x17ListTransactionsRequest\x12\x16\n" +
+	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x10\n" +
+	"\x03all\x18\x02 \x01(\bR\x03all\"D\n" +
+	"\x17AbortTransactionRequest\x12)\n" +
+	"\x10transactional_id\x18\x01 \x01(\tR\x0ftransactionalId\"T\n" +
+	"\x0fTransactionList\x12A\n" +
+	"\ftransactions\x18\x01 \x03(\v2\x1d.commitlog.v1.TransactionInfoR\ftransactions\"\x8d\x02\n" +
+	"\x0fTransactionInfo\x12)\n" +
+	"\x10transactional_id\x18\x01 \x01(\tR\x0ftransactionalId\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1a\n" +
+	"\x06age_ms\x18\x03 \x01(\x04H\x00R\x05ageMs\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"timeout_ms\x18\x04 \x01(\rR\ttimeoutMs\x12B\n" +
+	"\n" +
+	"partitions\x18\x05 \x03(\v2\".commitlog.v1.TransactionPartitionR\n" +
+	"partitions\x12\x16\n" +
+	"\x06groups\x18\x06 \x03(\tR\x06groups\x12\x17\n" +
+	"\aused_ms\x18\a \x01(\x12R\x06usedMsB\t\n" +
+	"\a_age_ms\"F\n" +
+	"\x14TransactionPartition\x12\x10\n" +
+	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\rR\tpartition\"\x12\n" +
 	"\x10GetStatusRequest\"\xa5\x03\n" +
 	"\x06Status\x12\x1d\n" +
 	"\n" +
@@ -3242,7 +3549,10 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\aPromote\x12\x1c.commitlog.v1.PromoteRequest\x1a\x1d.commitlog.v1.PromoteResponse2\xae\x01\n" +
 	"\x0fProducerService\x12N\n" +
 	"\rListProducers\x12\x1c.commitlog.v1.ProducerFilter\x1a\x1a.commitlog.v1.ProducerList\"\x03\x90\x02\x01\x12K\n" +
-	"\x0fDeleteProducers\x12\x1c.commitlog.v1.ProducerFilter\x1a\x1a.commitlog.v1.ProducerList2\xea\x01\n" +
+	"\x0fDeleteProducers\x12\x1c.commitlog.v1.ProducerFilter\x1a\x1a.commitlog.v1.ProducerList2\xcd\x01\n" +
+	"\x12TransactionService\x12]\n" +
+	"\x10ListTransactions\x12%.commitlog.v1.ListTransactionsRequest\x1a\x1d.commitlog.v1.TransactionList\"\x03\x90\x02\x01\x12X\n" +
+	"\x10AbortTransaction\x12%.commitlog.v1.AbortTransactionRequest\x1a\x1d.commitlog.v1.TransactionInfo2\xea\x01\n" +
 	"\x10PlacementService\x12C\n" +
 	"\tRebalance\x12\x1e.commitlog.v1.RebalanceRequest\x1a\x16.commitlog.v1.MoveList\x12H\n" +
 	"\tListMoves\x12\x1e.commitlog.v1.ListMovesRequest\x1a\x16.commitlog.v1.MoveList\"\x03\x90\x02\x01\x12G\n" +
@@ -3260,7 +3570,7 @@ func file_commitlog_v1_admin_proto_rawDescGZIP() []byte {
 	return file_commitlog_v1_admin_proto_rawDescData
 }
 
-var file_commitlog_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_commitlog_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_commitlog_v1_admin_proto_goTypes = []any{
 	(*LogConfig)(nil),                 // 0: commitlog.v1.LogConfig
 	(*LogInfo)(nil),                   // 1: commitlog.v1.LogInfo
@@ -3290,25 +3600,30 @@ var file_commitlog_v1_admin_proto_goTypes = []any{
 	(*ProducerFilter)(nil),            // 25: commitlog.v1.ProducerFilter
 	(*ProducerList)(nil),              // 26: commitlog.v1.ProducerList
 	(*ProducerInfo)(nil),              // 27: commitlog.v1.ProducerInfo
-	(*GetStatusRequest)(nil),          // 28: commitlog.v1.GetStatusRequest
-	(*Status)(nil),                    // 29: commitlog.v1.Status
-	(*Member)(nil),                    // 30: commitlog.v1.Member
-	(*AddMemberRequest)(nil),          // 31: commitlog.v1.AddMemberRequest
-	(*UpdateMemberRequest)(nil),       // 32: commitlog.v1.UpdateMemberRequest
-	(*RemoveMemberRequest)(nil),       // 33: commitlog.v1.RemoveMemberRequest
-	(*TransferLeadershipRequest)(nil), // 34: commitlog.v1.TransferLeadershipRequest
-	(*PromoteRequest)(nil),            // 35: commitlog.v1.PromoteRequest
-	(*PromoteResponse)(nil),           // 36: commitlog.v1.PromoteResponse
-	(*Loss)(nil),                      // 37: commitlog.v1.Loss
-	(*RebalanceRequest)(nil),          // 38: commitlog.v1.RebalanceRequest
-	(*ListMovesRequest)(nil),          // 39: commitlog.v1.ListMovesRequest
-	(*CancelMovesRequest)(nil),        // 40: commitlog.v1.CancelMovesRequest
-	(*MoveList)(nil),                  // 41: commitlog.v1.MoveList
-	(*Move)(nil),                      // 42: commitlog.v1.Move
-	nil,                               // 43: commitlog.v1.LogConfig.KafkaConfigsEntry
+	(*ListTransactionsRequest)(nil),   // 28: commitlog.v1.ListTransactionsRequest
+	(*AbortTransactionRequest)(nil),   // 29: commitlog.v1.AbortTransactionRequest
+	(*TransactionList)(nil),           // 30: commitlog.v1.TransactionList
+	(*TransactionInfo)(nil),           // 31: commitlog.v1.TransactionInfo
+	(*TransactionPartition)(nil),      // 32: commitlog.v1.TransactionPartition
+	(*GetStatusRequest)(nil),          // 33: commitlog.v1.GetStatusRequest
+	(*Status)(nil),                    // 34: commitlog.v1.Status
+	(*Member)(nil),                    // 35: commitlog.v1.Member
+	(*AddMemberRequest)(nil),          // 36: commitlog.v1.AddMemberRequest
+	(*UpdateMemberRequest)(nil),       // 37: commitlog.v1.UpdateMemberRequest
+	(*RemoveMemberRequest)(nil),       // 38: commitlog.v1.RemoveMemberRequest
+	(*TransferLeadershipRequest)(nil), // 39: commitlog.v1.TransferLeadershipRequest
+	(*PromoteRequest)(nil),            // 40: commitlog.v1.PromoteRequest
+	(*PromoteResponse)(nil),           // 41: commitlog.v1.PromoteResponse
+	(*Loss)(nil),                      // 42: commitlog.v1.Loss
+	(*RebalanceRequest)(nil),          // 43: commitlog.v1.RebalanceRequest
+	(*ListMovesRequest)(nil),          // 44: commitlog.v1.ListMovesRequest
+	(*CancelMovesRequest)(nil),        // 45: commitlog.v1.CancelMovesRequest
+	(*MoveList)(nil),                  // 46: commitlog.v1.MoveList
+	(*Move)(nil),                      // 47: commitlog.v1.Move
+	nil,                               // 48: commitlog.v1.LogConfig.KafkaConfigsEntry
 }
 var file_commitlog_v1_admin_proto_depIdxs = []int32{
-	43, // 0: commitlog.v1.LogConfig.kafka_configs:type_name -> commitlog.v1.LogConfig.KafkaConfigsEntry
+	48, // 0: commitlog.v1.LogConfig.kafka_configs:type_name -> commitlog.v1.LogConfig.KafkaConfigsEntry
 	0,  // 1: commitlog.v1.LogInfo.config:type_name -> commitlog.v1.LogConfig
 	2,  // 2: commitlog.v1.LogInfo.partitions:type_name -> commitlog.v1.PartitionInfo
 	3,  // 3: commitlog.v1.PartitionInfo.compaction:type_name -> commitlog.v1.CompactionInfo
@@ -3322,58 +3637,64 @@ var file_commitlog_v1_admin_proto_depIdxs = []int32{
 	23, // 11: commitlog.v1.GroupInfo.members:type_name -> commitlog.v1.GroupMember
 	24, // 12: commitlog.v1.GroupInfo.partitions:type_name -> commitlog.v1.GroupPartition
 	27, // 13: commitlog.v1.ProducerList.producers:type_name -> commitlog.v1.ProducerInfo
-	30, // 14: commitlog.v1.Status.members:type_name -> commitlog.v1.Member
-	29, // 15: commitlog.v1.PromoteResponse.status:type_name -> commitlog.v1.Status
-	37, // 16: commitlog.v1.PromoteResponse.losses:type_name -> commitlog.v1.Loss
-	37, // 17: commitlog.v1.PromoteResponse.uncovered:type_name -> commitlog.v1.Loss
-	42, // 18: commitlog.v1.MoveList.moves:type_name -> commitlog.v1.Move
-	5,  // 19: commitlog.v1.AdminService.CreateLog:input_type -> commitlog.v1.CreateLogRequest
-	6,  // 20: commitlog.v1.AdminService.UpdateLog:input_type -> commitlog.v1.UpdateLogRequest
-	7,  // 21: commitlog.v1.AdminService.DeleteLog:input_type -> commitlog.v1.DeleteLogRequest
-	10, // 22: commitlog.v1.AdminService.ListLogs:input_type -> commitlog.v1.ListLogsRequest
-	9,  // 23: commitlog.v1.AdminService.CompactLog:input_type -> commitlog.v1.CompactLogRequest
-	13, // 24: commitlog.v1.AdminService.CommitOffsets:input_type -> commitlog.v1.CommitOffsetsRequest
-	15, // 25: commitlog.v1.AdminService.FetchOffsets:input_type -> commitlog.v1.FetchOffsetsRequest
-	17, // 26: commitlog.v1.AdminService.DeleteGroup:input_type -> commitlog.v1.DeleteGroupRequest
-	19, // 27: commitlog.v1.AdminService.ListGroups:input_type -> commitlog.v1.ListGroupsRequest
-	21, // 28: commitlog.v1.AdminService.DescribeGroup:input_type -> commitlog.v1.DescribeGroupRequest
-	28, // 29: commitlog.v1.AdminService.GetStatus:input_type -> commitlog.v1.GetStatusRequest
-	31, // 30: commitlog.v1.AdminService.AddMember:input_type -> commitlog.v1.AddMemberRequest
-	32, // 31: commitlog.v1.AdminService.UpdateMember:input_type -> commitlog.v1.UpdateMemberRequest
-	33, // 32: commitlog.v1.AdminService.RemoveMember:input_type -> commitlog.v1.RemoveMemberRequest
-	34, // 33: commitlog.v1.AdminService.TransferLeadership:input_type -> commitlog.v1.TransferLeadershipRequest
-	35, // 34: commitlog.v1.AdminService.Promote:input_type -> commitlog.v1.PromoteRequest
-	25, // 35: commitlog.v1.ProducerService.ListProducers:input_type -> commitlog.v1.ProducerFilter
-	25, // 36: commitlog.v1.ProducerService.DeleteProducers:input_type -> commitlog.v1.ProducerFilter
-	38, // 37: commitlog.v1.PlacementService.Rebalance:input_type -> commitlog.v1.RebalanceRequest
-	39, // 38: commitlog.v1.PlacementService.ListMoves:input_type -> commitlog.v1.ListMovesRequest
-	40, // 39: commitlog.v1.PlacementService.CancelMoves:input_type -> commitlog.v1.CancelMovesRequest
-	1,  // 40: commitlog.v1.AdminService.CreateLog:output_type -> commitlog.v1.LogInfo
-	1,  // 41: commitlog.v1.AdminService.UpdateLog:output_type -> commitlog.v1.LogInfo
-	8,  // 42: commitlog.v1.AdminService.DeleteLog:output_type -> commitlog.v1.DeleteLogResponse
-	11, // 43: commitlog.v1.AdminService.ListLogs:output_type -> commitlog.v1.ListLogsResponse
-	1,  // 44: commitlog.v1.AdminService.CompactLog:output_type -> commitlog.v1.LogInfo
-	14, // 45: commitlog.v1.AdminService.CommitOffsets:output_type -> commitlog.v1.CommitOffsetsResponse
-	16, // 46: commitlog.v1.AdminService.FetchOffsets:output_type -> commitlog.v1.FetchOffsetsResponse
-	18, // 47: commitlog.v1.AdminService.DeleteGroup:output_type -> commitlog.v1.DeleteGroupResponse
-	20, // 48: commitlog.v1.AdminService.ListGroups:output_type -> commitlog.v1.ListGroupsResponse
-	22, // 49: commitlog.v1.AdminService.DescribeGroup:output_type -> commitlog.v1.GroupInfo
-	29, // 50: commitlog.v1.AdminService.GetStatus:output_type -> commitlog.v1.Status
-	29, // 51: commitlog.v1.AdminService.AddMember:output_type -> commitlog.v1.Status
-	29, // 52: commitlog.v1.AdminService.UpdateMember:output_type -> commitlog.v1.Status
-	29, // 53: commitlog.v1.AdminService.RemoveMember:output_type -> commitlog.v1.Status
-	29, // 54: commitlog.v1.AdminService.TransferLeadership:output_type -> commitlog.v1.Status
-	36, // 55: commitlog.v1.AdminService.Promote:output_type -> commitlog.v1.PromoteResponse
-	26, // 56: commitlog.v1.ProducerService.ListProducers:output_type -> commitlog.v1.ProducerList
-	26, // 57: commitlog.v1.ProducerService.DeleteProducers:output_type -> commitlog.v1.ProducerList
-	41, // 58: commitlog.v1.PlacementService.Rebalance:output_type -> commitlog.v1.MoveList
-	41, // 59: commitlog.v1.PlacementService.ListMoves:output_type -> commitlog.v1.MoveList
-	41, // 60: commitlog.v1.PlacementService.CancelMoves:output_type -> commitlog.v1.MoveList
-	40, // [40:61] is the sub-list for method output_type
-	19, // [19:40] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	31, // 14: commitlog.v1.TransactionList.transactions:type_name -> commitlog.v1.TransactionInfo
+	32, // 15: commitlog.v1.TransactionInfo.partitions:type_name -> commitlog.v1.TransactionPartition
+	35, // 16: commitlog.v1.Status.members:type_name -> commitlog.v1.Member
+	34, // 17: commitlog.v1.PromoteResponse.status:type_name -> commitlog.v1.Status
+	42, // 18: commitlog.v1.PromoteResponse.losses:type_name -> commitlog.v1.Loss
+	42, // 19: commitlog.v1.PromoteResponse.uncovered:type_name -> commitlog.v1.Loss
+	47, // 20: commitlog.v1.MoveList.moves:type_name -> commitlog.v1.Move
+	5,  // 21: commitlog.v1.AdminService.CreateLog:input_type -> commitlog.v1.CreateLogRequest
+	6,  // 22: commitlog.v1.AdminService.UpdateLog:input_type -> commitlog.v1.UpdateLogRequest
+	7,  // 23: commitlog.v1.AdminService.DeleteLog:input_type -> commitlog.v1.DeleteLogRequest
+	10, // 24: commitlog.v1.AdminService.ListLogs:input_type -> commitlog.v1.ListLogsRequest
+	9,  // 25: commitlog.v1.AdminService.CompactLog:input_type -> commitlog.v1.CompactLogRequest
+	13, // 26: commitlog.v1.AdminService.CommitOffsets:input_type -> commitlog.v1.CommitOffsetsRequest
+	15, // 27: commitlog.v1.AdminService.FetchOffsets:input_type -> commitlog.v1.FetchOffsetsRequest
+	17, // 28: commitlog.v1.AdminService.DeleteGroup:input_type -> commitlog.v1.DeleteGroupRequest
+	19, // 29: commitlog.v1.AdminService.ListGroups:input_type -> commitlog.v1.ListGroupsRequest
+	21, // 30: commitlog.v1.AdminService.DescribeGroup:input_type -> commitlog.v1.DescribeGroupRequest
+	33, // 31: commitlog.v1.AdminService.GetStatus:input_type -> commitlog.v1.GetStatusRequest
+	36, // 32: commitlog.v1.AdminService.AddMember:input_type -> commitlog.v1.AddMemberRequest
+	37, // 33: commitlog.v1.AdminService.UpdateMember:input_type -> commitlog.v1.UpdateMemberRequest
+	38, // 34: commitlog.v1.AdminService.RemoveMember:input_type -> commitlog.v1.RemoveMemberRequest
+	39, // 35: commitlog.v1.AdminService.TransferLeadership:input_type -> commitlog.v1.TransferLeadershipRequest
+	40, // 36: commitlog.v1.AdminService.Promote:input_type -> commitlog.v1.PromoteRequest
+	25, // 37: commitlog.v1.ProducerService.ListProducers:input_type -> commitlog.v1.ProducerFilter
+	25, // 38: commitlog.v1.ProducerService.DeleteProducers:input_type -> commitlog.v1.ProducerFilter
+	28, // 39: commitlog.v1.TransactionService.ListTransactions:input_type -> commitlog.v1.ListTransactionsRequest
+	29, // 40: commitlog.v1.TransactionService.AbortTransaction:input_type -> commitlog.v1.AbortTransactionRequest
+	43, // 41: commitlog.v1.PlacementService.Rebalance:input_type -> commitlog.v1.RebalanceRequest
+	44, // 42: commitlog.v1.PlacementService.ListMoves:input_type -> commitlog.v1.ListMovesRequest
+	45, // 43: commitlog.v1.PlacementService.CancelMoves:input_type -> commitlog.v1.CancelMovesRequest
+	1,  // 44: commitlog.v1.AdminService.CreateLog:output_type -> commitlog.v1.LogInfo
+	1,  // 45: commitlog.v1.AdminService.UpdateLog:output_type -> commitlog.v1.LogInfo
+	8,  // 46: commitlog.v1.AdminService.DeleteLog:output_type -> commitlog.v1.DeleteLogResponse
+	11, // 47: commitlog.v1.AdminService.ListLogs:output_type -> commitlog.v1.ListLogsResponse
+	1,  // 48: commitlog.v1.AdminService.CompactLog:output_type -> commitlog.v1.LogInfo
+	14, // 49: commitlog.v1.AdminService.CommitOffsets:output_type -> commitlog.v1.CommitOffsetsResponse
+	16, // 50: commitlog.v1.AdminService.FetchOffsets:output_type -> commitlog.v1.FetchOffsetsResponse
+	18, // 51: commitlog.v1.AdminService.DeleteGroup:output_type -> commitlog.v1.DeleteGroupResponse
+	20, // 52: commitlog.v1.AdminService.ListGroups:output_type -> commitlog.v1.ListGroupsResponse
+	22, // 53: commitlog.v1.AdminService.DescribeGroup:output_type -> commitlog.v1.GroupInfo
+	34, // 54: commitlog.v1.AdminService.GetStatus:output_type -> commitlog.v1.Status
+	34, // 55: commitlog.v1.AdminService.AddMember:output_type -> commitlog.v1.Status
+	34, // 56: commitlog.v1.AdminService.UpdateMember:output_type -> commitlog.v1.Status
+	34, // 57: commitlog.v1.AdminService.RemoveMember:output_type -> commitlog.v1.Status
+	34, // 58: commitlog.v1.AdminService.TransferLeadership:output_type -> commitlog.v1.Status
+	41, // 59: commitlog.v1.AdminService.Promote:output_type -> commitlog.v1.PromoteResponse
+	26, // 60: commitlog.v1.ProducerService.ListProducers:output_type -> commitlog.v1.ProducerList
+	26, // 61: commitlog.v1.ProducerService.DeleteProducers:output_type -> commitlog.v1.ProducerList
+	30, // 62: commitlog.v1.TransactionService.ListTransactions:output_type -> commitlog.v1.TransactionList
+	31, // 63: commitlog.v1.TransactionService.AbortTransaction:output_type -> commitlog.v1.TransactionInfo
+	46, // 64: commitlog.v1.PlacementService.Rebalance:output_type -> commitlog.v1.MoveList
+	46, // 65: commitlog.v1.PlacementService.ListMoves:output_type -> commitlog.v1.MoveList
+	46, // 66: commitlog.v1.PlacementService.CancelMoves:output_type -> commitlog.v1.MoveList
+	44, // [44:67] is the sub-list for method output_type
+	21, // [21:44] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_admin_proto_init() }
@@ -3384,15 +3705,16 @@ func file_commitlog_v1_admin_proto_init() {
 	file_commitlog_v1_admin_proto_msgTypes[0].OneofWrappers = []any{}
 	file_commitlog_v1_admin_proto_msgTypes[12].OneofWrappers = []any{}
 	file_commitlog_v1_admin_proto_msgTypes[24].OneofWrappers = []any{}
+	file_commitlog_v1_admin_proto_msgTypes[31].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_admin_proto_rawDesc), len(file_commitlog_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   44,
+			NumMessages:   49,
 			NumExtensions: 0,
-			NumServices:   3,
+			NumServices:   4,
 		},
 		GoTypes:           file_commitlog_v1_admin_proto_goTypes,
 		DependencyIndexes: file_commitlog_v1_admin_proto_depIdxs,

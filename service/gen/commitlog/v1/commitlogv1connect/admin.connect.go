@@ -16,6 +16,8 @@ const (
 	AdminServiceName = "commitlog.v1.AdminService"
 	// ProducerServiceName is the fully-qualified name of the ProducerService service.
 	ProducerServiceName = "commitlog.v1.ProducerService"
+	// TransactionServiceName is the fully-qualified name of the TransactionService service.
+	TransactionServiceName = "commitlog.v1.TransactionService"
 	// PlacementServiceName is the fully-qualified name of the PlacementService service.
 	PlacementServiceName = "commitlog.v1.PlacementService"
 )
@@ -67,6 +69,12 @@ const (
 	// ProducerServiceDeleteProducersProcedure is the procedure name of the ProducerService's
 	// DeleteProducers RPC.
 	ProducerServiceDeleteProducersProcedure = "/commitlog.v1.ProducerService/DeleteProducers"
+	// TransactionServiceListTransactionsProcedure is the procedure name of the TransactionService's
+	// ListTransactions RPC.
+	TransactionServiceListTransactionsProcedure = "/commitlog.v1.TransactionService/ListTransactions"
+	// TransactionServiceAbortTransactionProcedure is the procedure name of the TransactionService's
+	// AbortTransaction RPC.
+	TransactionServiceAbortTransactionProcedure = "/commitlog.v1.TransactionService/AbortTransaction"
 	// PlacementServiceRebalanceProcedure is the procedure name of the PlacementService's Rebalance RPC.
 	PlacementServiceRebalanceProcedure = "/commitlog.v1.PlacementService/Rebalance"
 	// PlacementServiceListMovesProcedure is the procedure name of the PlacementService's ListMoves RPC.
@@ -792,6 +800,115 @@ func (h producerServiceHandler) deleteProducers(ctx context.Context, _ connect.S
 		return err
 	}
 	res, err := h.svc.DeleteProducers(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+var (
+	transactionServiceListTransactionsSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType:       connect.StreamTypeUnary,
+			Schema:           v1.File_commitlog_v1_admin_proto.Services().ByName("TransactionService").Methods().ByName("ListTransactions"),
+			Procedure:        TransactionServiceListTransactionsProcedure,
+			IdempotencyLevel: connect.IdempotencyNoSideEffects,
+		}
+	})
+	transactionServiceAbortTransactionSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     v1.File_commitlog_v1_admin_proto.Services().ByName("TransactionService").Methods().ByName("AbortTransaction"),
+			Procedure:  TransactionServiceAbortTransactionProcedure,
+		}
+	})
+)
+
+// TransactionServiceClient is a client for the commitlog.v1.TransactionService service.
+type TransactionServiceClient interface {
+	// ListTransactions leaves out the ids, the logs and the groups to which the caller has no right.
+	ListTransactions(context.Context, *v1.ListTransactionsRequest) (*v1.TransactionList, error)
+	// AbortTransaction aborts the ongoing transaction of an id in all its partitions, and fences its producer. It returns
+	// that transaction, once the abort is durable. If the id has no ongoing transaction, it returns CONFLICT.
+	AbortTransaction(context.Context, *v1.AbortTransactionRequest) (*v1.TransactionInfo, error)
+}
+
+// NewTransactionServiceClient constructs a client for the commitlog.v1.TransactionService service.
+// Multiple service clients may share a single connect.Client.
+func NewTransactionServiceClient(client *connect.Client) TransactionServiceClient {
+	return &transactionServiceClient{client: client}
+}
+
+// TransactionServiceHandler is an implementation of the commitlog.v1.TransactionService service.
+type TransactionServiceHandler interface {
+	// ListTransactions leaves out the ids, the logs and the groups to which the caller has no right.
+	ListTransactions(context.Context, *v1.ListTransactionsRequest) (*v1.TransactionList, error)
+	// AbortTransaction aborts the ongoing transaction of an id in all its partitions, and fences its producer. It returns
+	// that transaction, once the abort is durable. If the id has no ongoing transaction, it returns CONFLICT.
+	AbortTransaction(context.Context, *v1.AbortTransactionRequest) (*v1.TransactionInfo, error)
+}
+
+// RegisterTransactionServiceHandler registers svc as the commitlog.v1.TransactionService
+// implementation on server.
+func RegisterTransactionServiceHandler(server *connect.Server, svc TransactionServiceHandler) {
+	adapter := transactionServiceHandler{svc: svc}
+	server.Register(
+		connect.Method{Spec: transactionServiceListTransactionsSpec(), Handler: adapter.listTransactions},
+		connect.Method{Spec: transactionServiceAbortTransactionSpec(), Handler: adapter.abortTransaction},
+	)
+}
+
+// UnimplementedTransactionServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedTransactionServiceHandler struct{}
+
+func (UnimplementedTransactionServiceHandler) ListTransactions(context.Context, *v1.ListTransactionsRequest) (*v1.TransactionList, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "commitlog.v1.TransactionService.ListTransactions is not implemented")
+}
+
+func (UnimplementedTransactionServiceHandler) AbortTransaction(context.Context, *v1.AbortTransactionRequest) (*v1.TransactionInfo, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "commitlog.v1.TransactionService.AbortTransaction is not implemented")
+}
+
+type transactionServiceClient struct {
+	client *connect.Client
+}
+
+func (c *transactionServiceClient) ListTransactions(ctx context.Context, req *v1.ListTransactionsRequest) (*v1.TransactionList, error) {
+	var res v1.TransactionList
+	if err := c.client.CallUnary(ctx, transactionServiceListTransactionsSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+func (c *transactionServiceClient) AbortTransaction(ctx context.Context, req *v1.AbortTransactionRequest) (*v1.TransactionInfo, error) {
+	var res v1.TransactionInfo
+	if err := c.client.CallUnary(ctx, transactionServiceAbortTransactionSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+type transactionServiceHandler struct{ svc TransactionServiceHandler }
+
+func (h transactionServiceHandler) listTransactions(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.ListTransactionsRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.ListTransactions(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+func (h transactionServiceHandler) abortTransaction(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.AbortTransactionRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.AbortTransaction(ctx, &req)
 	if err != nil {
 		return err
 	}
