@@ -15,6 +15,7 @@ type Log struct {
 	partition
 	writer      func() *writer // starts it at the first call
 	consistency pb.Consistency
+	uncommitted bool
 }
 
 type partition struct {
@@ -30,6 +31,7 @@ func (c *Client) Log(name string) *Log { return c.log(partition{cmp.Or(name, "de
 func (l *Log) Partition(index uint32) *Log {
 	other := l.client.log(partition{l.name, index})
 	other.consistency = l.consistency
+	other.uncommitted = l.uncommitted
 	return other
 }
 
@@ -40,6 +42,17 @@ func (l *Log) Linearizable() *Log {
 	strict := *l
 	strict.consistency = pb.Consistency_CONSISTENCY_LINEARIZABLE
 	return &strict
+}
+
+// Uncommitted returns the same partition for a reader of all durable records. Its Read and Tail also return
+// the records of open and aborted Kafka transactions, and its Offsets end after them.
+//
+// Other readers get only committed records. They wait at the first record of an open transaction, and their high watermark
+// is that offset. If the server is too old for transactions, it refuses the calls of this Log.
+func (l *Log) Uncommitted() *Log {
+	all := *l
+	all.uncommitted = true
+	return &all
 }
 
 func (c *Client) log(p partition) *Log {
@@ -58,12 +71,12 @@ type ReadOptions struct {
 // has no records. The options may be nil. An offset outside the log has the reason Trimmed or
 // BeyondEnd.
 //
-// Compaction leaves offsets without a record. So the first record may be after offset, and the next
-// read starts at NextOffset.
+// Compaction and transactions leave offsets without a record. So the first record may be after offset, and the next
+// read starts at NextOffset. Even a page without records may advance it.
 func (l *Log) Read(ctx context.Context, offset uint64, options *ReadOptions) (*Page, error) {
 	o := cmp.Or(options, &ReadOptions{})
 	return query(ctx, l.client, l.partition, l.read, &pb.ReadRequest{
-		Log: l.name, Partition: l.index, Offset: offset, Consistency: l.consistency,
+		Log: l.name, Partition: l.index, Offset: offset, Consistency: l.consistency, ReadUncommitted: l.uncommitted,
 		MaxRecords: o.MaxRecords, MaxBytes: o.MaxBytes, MinBytes: o.MinBytes, MaxWaitMs: milliseconds(o.MaxWait),
 	})
 }
@@ -80,14 +93,15 @@ func (l *Log) read(s *server, ctx context.Context, request *pb.ReadRequest) (*Pa
 // Offsets returns where the partition starts and ends.
 func (l *Log) Offsets(ctx context.Context) (*Offsets, error) {
 	return query(ctx, l.client, l.partition, (*server).GetOffsets,
-		&pb.GetOffsetsRequest{Log: l.name, Partition: l.index, Consistency: l.consistency})
+		&pb.GetOffsetsRequest{Log: l.name, Partition: l.index, Consistency: l.consistency, ReadUncommitted: l.uncommitted})
 }
 
 // OffsetAt returns the offset of the first record with the time t or a later one. If there is no
-// such record, it returns the high watermark.
+// such record, it returns the offset after the last durable one. The result may be inside an open transaction.
 func (l *Log) OffsetAt(ctx context.Context, t time.Time) (uint64, error) {
-	offsets, err := query(ctx, l.client, l.partition, (*server).GetOffsets,
-		&pb.GetOffsetsRequest{Log: l.name, Partition: l.index, Consistency: l.consistency, TimestampMs: new(t.UnixMilli())})
+	offsets, err := query(ctx, l.client, l.partition, (*server).GetOffsets, &pb.GetOffsetsRequest{
+		Log: l.name, Partition: l.index, Consistency: l.consistency, ReadUncommitted: l.uncommitted, TimestampMs: new(t.UnixMilli()),
+	})
 	if err != nil {
 		return 0, err
 	}

@@ -26,6 +26,7 @@ type server struct {
 	commitlogv1connect.LogServiceClient
 	commitlogv1connect.AdminServiceClient
 	commitlogv1connect.ProducerServiceClient
+	commitlogv1connect.TransactionServiceClient
 	commitlogv1connect.BackupServiceClient
 	commitlogv1connect.PlacementServiceClient
 
@@ -58,6 +59,7 @@ func newServer(c *Client, url, member string) *server {
 	s.LogServiceClient = commitlogv1connect.NewLogServiceClient(rpc)
 	s.AdminServiceClient = commitlogv1connect.NewAdminServiceClient(rpc)
 	s.ProducerServiceClient = commitlogv1connect.NewProducerServiceClient(rpc)
+	s.TransactionServiceClient = commitlogv1connect.NewTransactionServiceClient(rpc)
 	s.BackupServiceClient = commitlogv1connect.NewBackupServiceClient(rpc)
 	s.PlacementServiceClient = commitlogv1connect.NewPlacementServiceClient(rpc)
 	return s

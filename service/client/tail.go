@@ -29,7 +29,7 @@ func Earliest() Start {
 	return Start{func(r *pb.TailRequest) { r.Start = &pb.TailRequest_Earliest{Earliest: true} }}
 }
 
-// Last starts a tail n offsets before the end. If compaction has removed records there, the tail
+// Last starts a tail n offsets before the end. If compaction or transactions have left gaps there, the tail
 // gets fewer than n old records. With 0, the tail has only new records.
 func Last(n uint64) Start {
 	return Start{func(r *pb.TailRequest) { r.Start = &pb.TailRequest_Last{Last: n} }}
@@ -74,6 +74,7 @@ func (l *Log) Tail(ctx context.Context, start Start, options *TailOptions) iter.
 		t := tail{client: l.client, partition: l.partition, yield: yield, heartbeat: heartbeat, patience: 3 * heartbeat}
 		t.request = &pb.TailRequest{
 			Log: l.name, Partition: l.index, StopAt: o.StopAt, MaxBytes: o.MaxBytes, HeartbeatMs: milliseconds(heartbeat),
+			ReadUncommitted: l.uncommitted,
 		}
 		if start.set != nil {
 			start.set(t.request)
