@@ -216,6 +216,8 @@ func (g *stage) prepare(words []string) {
 		require.NoError(t, err)
 		defer archive.Close()
 		require.NoError(t, os.CopyFS(g.dir.path(words[2]), archive))
+	case "begin": // TRANSACTIONAL-ID; a step before must keep KAFKA
+		g.begin(g.variables["KAFKA"], words[1])
 	case "damage": // DIR TEXT
 		g.damage(tree{dir: path}, words[2])
 	case "damage-start": // FILE

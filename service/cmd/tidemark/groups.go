@@ -100,7 +100,7 @@ type describeGroupCommand struct {
 func (*describeGroupCommand) Help() string {
 	return "COMMITTED is the offset of the next record that the group reads, and LAG is its distance from the end. " +
 		"A partition without a commit shows \"-\", and does not count in the group's lag, even if its consumer is stuck. " +
-		"Trimmed and compacted offsets do count. " +
+		"Trimmed and compacted offsets do count. So do the offsets of open and aborted transactions, and the one that ends each transaction. " +
 		"Only Kafka consumers are members, and TYPE is their group.protocol. The logs that you may not read are left out."
 }
 
@@ -157,7 +157,8 @@ type resetGroupCommand struct {
 func (*resetGroupCommand) Help() string {
 	return "It changes all the offsets or none. It creates the group if there is none. Stop the group's consumers first. " +
 		"The server refuses a group with members. A consumer that is not a member would overwrite the offsets with its next commit.\n\n" +
-		"--to takes a number as an offset. But 13 digits are milliseconds since 1970 if they are more than twice the end of the partition."
+		"--to takes a number as an offset. But 13 digits are milliseconds since 1970 if they are more than twice the end of the partition. " +
+		"If a transaction is open, \"latest\" is its first record, so the group misses none of it."
 }
 
 // move is the reset of one partition.
@@ -271,6 +272,7 @@ func (d destination) offsetIn(ctx context.Context, server *client.Client, p part
 		return p.of(server).OffsetAt(ctx, d.moment.time)
 	}
 	o, err := p.of(server).Offsets(ctx)
+	end := max(o.GetHighWatermark(), o.GetDurableEnd()) // a reader of uncommitted records gets that far
 	switch {
 	case err != nil:
 		return 0, err
@@ -278,14 +280,14 @@ func (d destination) offsetIn(ctx context.Context, server *client.Client, p part
 		return o.StartOffset, nil
 	case d.word == "latest":
 		return o.HighWatermark, nil
-	case o.StartOffset <= d.offset && d.offset <= o.HighWatermark:
+	case o.StartOffset <= d.offset && d.offset <= end:
 		return d.offset, nil
 	}
-	if at, err := human.Time(fmt.Sprint(d.offset)); err == nil && o.HighWatermark < d.offset/2 { // far from any offset
+	if at, err := human.Time(fmt.Sprint(d.offset)); err == nil && end < d.offset/2 { // far from any offset
 		return p.of(server).OffsetAt(ctx, at)
 	}
-	e := reason.New(reason.BeyondEnd, "log %s: got offset %d, want one from %d to %d", p, d.offset, o.StartOffset, o.HighWatermark)
-	if e.Info.StartOffset, e.Info.HighWatermark = o.StartOffset, o.HighWatermark; d.offset < o.StartOffset {
+	e := reason.New(reason.BeyondEnd, "log %s: got offset %d, want one from %d to %d", p, d.offset, o.StartOffset, end)
+	if e.Info.StartOffset, e.Info.HighWatermark = o.StartOffset, end; d.offset < o.StartOffset {
 		e.Info.Reason = reason.Trimmed
 	}
 	return 0, e

@@ -37,15 +37,16 @@ type commands struct {
 		Add addKeyCommand `cmd:"" help:"Make a key that encrypts the data, or rotate to a new one."`
 	} `cmd:"" group:"Run a server" help:"Make keys for encryption."`
 
-	Append    appendCommand    `cmd:"" group:"Use a server" help:"Append records from arguments or a file."`
-	Read      readCommand      `cmd:"" group:"Use a server" help:"Print records, up to the end of the log."`
-	Tail      tailCommand      `cmd:"" group:"Use a server" help:"Print the last records, and wait for more."`
-	Offsets   offsetsCommand   `cmd:"" group:"Use a server" help:"Print where a log starts and ends, or the offset at a time."`
-	Trim      trimCommand      `cmd:"" group:"Use a server" help:"Drop the records below an offset, for good."`
-	Logs      logsCommand      `cmd:"" group:"Use a server" help:"List, create, update and delete logs."`
-	Groups    groupsCommand    `cmd:"" group:"Use a server" help:"List, describe, reset and delete consumer groups."`
-	Producers producersCommand `cmd:"" group:"Use a server" help:"List and delete the names of producers."`
-	Status    statusCommand    `cmd:"" group:"Use a server" help:"Print the health, and the members, leaders and lag."`
+	Append       appendCommand       `cmd:"" group:"Use a server" help:"Append records from arguments or a file."`
+	Read         readCommand         `cmd:"" group:"Use a server" help:"Print records, up to the end of the log."`
+	Tail         tailCommand         `cmd:"" group:"Use a server" help:"Print the last records, and wait for more."`
+	Offsets      offsetsCommand      `cmd:"" group:"Use a server" help:"Print where a log starts and ends, or the offset at a time."`
+	Trim         trimCommand         `cmd:"" group:"Use a server" help:"Drop the records below an offset, for good."`
+	Logs         logsCommand         `cmd:"" group:"Use a server" help:"List, create, update and delete logs."`
+	Groups       groupsCommand       `cmd:"" group:"Use a server" help:"List, describe, reset and delete consumer groups."`
+	Producers    producersCommand    `cmd:"" group:"Use a server" help:"List and delete the names of producers."`
+	Transactions transactionsCommand `cmd:"" group:"Use a server" help:"List and abort the transactions of Kafka's producers."`
+	Status       statusCommand       `cmd:"" group:"Use a server" help:"Print the health, and the members, leaders and lag."`
 
 	Members   membersCommand   `cmd:"" group:"Operate a cluster" help:"List, add, replace, drain and remove members."`
 	Rebalance rebalanceCommand `cmd:"" group:"Operate a cluster" help:"Spread the partitions evenly over the members."`

@@ -118,7 +118,22 @@ func losses(list []*client.Loss) string {
 		}
 		rows = append(rows, row)
 	}
-	return columns(rows...) + note + "\n\nNew records reuse the offsets of lost ones. Recent changes of logs and consumer groups may be lost too."
+	return columns(rows...) + note + "\n\nNew records reuse the offsets of lost ones. Recent changes of logs and consumer groups may be lost too." +
+		doubtfulTransactions(list)
+}
+
+func doubtfulTransactions(list []*client.Loss) string {
+	rows := []string{"LOG\tPARTITION\tTRANSACTION"}
+	for _, l := range list {
+		for _, id := range l.DoubtfulTransactions {
+			rows = append(rows, fmt.Sprintf("%s\t%d\t%s", l.Log, l.Partition, cell(id)))
+		}
+	}
+	if len(rows) == 1 {
+		return ""
+	}
+	return "\n\nThese transactions are unfinished. Each may get different outcomes in its partitions, or another one than its producer has seen:\n\n" +
+		columns(rows...)
 }
 
 func (c *promoteCommand) nextSteps(status *client.Status) string {

@@ -50,8 +50,21 @@ func (s selection) each(t *tool, log *client.Log, start client.Start, options *c
 	return nil
 }
 
+// isolationFlag is the flag of the commands that see only committed records by default.
+type isolationFlag struct {
+	Uncommitted bool `help:"Include the records of open and aborted Kafka transactions."`
+}
+
+func (f isolationFlag) view(log *client.Log) *client.Log {
+	if f.Uncommitted {
+		return log.Uncommitted()
+	}
+	return log
+}
+
 type readCommand struct {
 	partitionFlags
+	isolationFlag
 	selection
 	recordFormat
 	remote
@@ -64,17 +77,24 @@ func (*readCommand) Help() string {
 
 func (c *readCommand) Run(t *tool) error {
 	return c.call(func(server *client.Client) error {
-		log := c.of(server)
+		log := c.view(c.of(server))
 		offsets, err := log.Offsets(t.ctx)
 		if err != nil {
 			return err
 		}
-		return c.each(t, log, c.start(client.Earliest()), &client.TailOptions{StopAt: &offsets.HighWatermark}, c.printer(t))
+		err = c.each(t, log, c.start(client.Earliest()), &client.TailOptions{StopAt: &offsets.HighWatermark}, c.printer(t))
+		if err == nil && offsets.DurableEnd != nil {
+			t.out.Flush() // the warning comes after the records
+			t.warn(fmt.Sprintf("the records from offset %d on wait for an open transaction: see \"tidemark transactions list\", or use --uncommitted",
+				offsets.HighWatermark))
+		}
+		return err
 	})
 }
 
 type tailCommand struct {
 	partitionFlags
+	isolationFlag
 	selection
 	recordFormat
 	remote
@@ -88,7 +108,7 @@ func (*tailCommand) Help() string {
 func (c *tailCommand) Run(t *tool) error {
 	return c.call(func(server *client.Client) error {
 		show := c.printer(t)
-		return c.each(t, c.of(server), c.start(client.Last(10)), nil, func(r *client.Record) error {
+		return c.each(t, c.view(c.of(server)), c.start(client.Last(10)), nil, func(r *client.Record) error {
 			show(r) // Flush returns its error
 			return t.out.Flush()
 		})
@@ -97,13 +117,14 @@ func (c *tailCommand) Run(t *tool) error {
 
 type offsetsCommand struct {
 	partitionFlags
+	isolationFlag
 	At *moment `placeholder:"TIME" help:"Also print the first offset with this time or a later one: 2026-01-31T12:00:00Z, or 15m for so long ago."`
 	remote
 }
 
 func (c *offsetsCommand) Run(t *tool) error {
 	return c.call(func(server *client.Client) error {
-		log := c.of(server)
+		log := c.view(c.of(server))
 		var at *uint64
 		if c.At != nil {
 			offset, err := log.OffsetAt(t.ctx, c.At.time)
@@ -119,6 +140,9 @@ func (c *offsetsCommand) Run(t *tool) error {
 		rows := []string{
 			fmt.Sprintf("Start\t%d\tthe oldest record", o.StartOffset),
 			fmt.Sprintf("End\t%d\tthe high watermark: records below it are readable", o.HighWatermark),
+		}
+		if o.DurableEnd != nil {
+			rows = append(rows, fmt.Sprintf("Durable\t%d\tthe records from the end up to here wait for an open transaction", *o.DurableEnd))
 		}
 		if o.OffsetAtTimestamp = at; at != nil {
 			rows = append(rows, fmt.Sprintf("At\t%d\tearlier records are older than %s", *at, formatTime(c.At.time.UnixMilli())))

@@ -206,7 +206,7 @@ type dumpCommand struct {
 	dataArgument
 	partitionFlags
 	From    uint64 `placeholder:"OFFSET" help:"Skip the records before this offset."`
-	Entries bool   `help:"Print a line for each stored entry instead: a batch, a trim, or an entry of raft."`
+	Entries bool   `help:"Print a line for each stored entry instead: a batch, a trim, the marker that ends a transaction, or an entry of raft."`
 
 	Generation *uint64 `placeholder:"N" help:"Read another copy than the present one of a member: logs/ID/PARTITION.N, or logs/ID/PARTITION for 0."`
 	recordFormat
@@ -216,6 +216,7 @@ func (*dumpCommand) Help() string {
 	return "It needs no server, changes nothing, and works beside a running server. " +
 		"It skips damaged records, lists them on stderr, and has the exit codes of verify. " +
 		"On a member of a cluster, stderr also names the last records if they may not be committed. " +
+		"It also prints the records of open and aborted transactions, and stderr says if there are any. " +
 		"\"tidemark append --records\" reads the output of --json.\n\n" +
 		"--log '#ID' reads the log in logs/ID, even if the meta log does not list it. " +
 		"Use --generation as a last resort, if no member has a better copy.\n\n" +
@@ -230,6 +231,7 @@ func (c *dumpCommand) Run(t *tool) error {
 		return c.dumpDiverged(t, codec)
 	}
 	show := c.printer(t)
+	uncommitted := map[uint64]bool{} // the transactions with printed records and no commit, by number
 	visit := func(start uint64, lsn wal.LSN, e entry.Entry) error {
 		if c.Entries {
 			if e.Base < c.From && e.Next() <= c.From {
@@ -237,7 +239,13 @@ func (c *dumpCommand) Run(t *tool) error {
 			}
 			return t.putEntry(lsn, e)
 		}
+		if e.Marker().Commit {
+			delete(uncommitted, e.Transaction)
+		}
 		for r, err := range entry.RecordsFrom(e, max(start, c.From)) {
+			if e.Transaction != 0 && !e.Compacted { // compaction keeps only committed records, and may drop their marker
+				uncommitted[e.Transaction] = true
+			}
 			if err == nil {
 				err = show(r)
 			}
@@ -257,6 +265,9 @@ func (c *dumpCommand) Run(t *tool) error {
 		return explainKeys(err)
 	}
 	t.out.Flush() // the findings come after the records
+	if len(uncommitted) > 0 {
+		t.warn(fmt.Sprintf("the output has the records of %s without a commit; --entries shows their offsets", count(uint64(len(uncommitted)), "transaction")))
+	}
 	text := c.describeFindings(report) + describeUncommitted(report) + describeNotes(report.Notes)
 	if t.json && text != "" {
 		putJSON(t.stderr, report)
@@ -290,6 +301,15 @@ func (t *tool) putEntry(lsn wal.LSN, e entry.Entry) error {
 		return t.put(value, "%sa leader begins epoch %d", text, e.Term)
 	case entry.KindConf:
 		return t.put(value, "%sa change of the members", text)
+	case entry.KindMarker:
+		m, outcome := e.Marker(), "abort"
+		if m.Commit {
+			outcome = "commit"
+		}
+		value["transaction"], value["outcome"], value["first_offset"] = e.Transaction, outcome, m.First
+		value["producer"] = map[string]any{"id": e.Producer.ID, "epoch": e.Producer.Epoch}
+		return t.put(value, "%soffset %d, %s of transaction %d from offset %d, producer %d, epoch %d",
+			text, e.Base, outcome, e.Transaction, m.First, e.Producer.ID, e.Producer.Epoch)
 	}
 	compression := e.Compression
 	if e.Codec == entry.Kafka {
@@ -312,6 +332,10 @@ func (t *tool) putEntry(lsn wal.LSN, e entry.Entry) error {
 	if p := e.Producer; p.ID != 0 {
 		value["producer"] = map[string]any{"id": p.ID, "epoch": p.Epoch, "sequence": p.Sequence}
 		text += fmt.Sprintf(", producer %d, epoch %d, sequence %d", p.ID, p.Epoch, p.Sequence)
+	}
+	if e.Transaction != 0 {
+		value["transaction"] = e.Transaction
+		text += fmt.Sprintf(", transaction %d", e.Transaction)
 	}
 	return t.put(value, "%s", text)
 }

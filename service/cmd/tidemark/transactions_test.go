@@ -1,0 +1,143 @@
+package main
+
+import (
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/servertest"
+)
+
+// begin appends a batch for each value to the log "default", in a transaction that stays open.
+func begin(t *testing.T, s *servertest.Server, id string, values ...string) *kgo.Client {
+	producer := kafkaClient(t, []string{s.KafkaAddr}, kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute), kgo.DefaultProduceTopic("default"))
+	require.NoError(t, producer.BeginTransaction())
+	for _, value := range values {
+		require.NoError(t, producer.ProduceSync(t.Context(), kgo.StringRecord(value)).FirstErr())
+	}
+	return producer
+}
+
+// fillWithTransactions gives the log "default" these offsets, and returns the producer of the open transaction:
+//
+//	0 committed, 1 its marker, 2 and 3 aborted, 4 their marker, 5 open, 6 plain
+func fillWithTransactions(t *testing.T, s *servertest.Server) *kgo.Client {
+	require.NoError(t, begin(t, s, "good", "committed").EndTransaction(t.Context(), kgo.TryCommit))
+	require.NoError(t, begin(t, s, "bad", "aborted", "aborted too").EndTransaction(t.Context(), kgo.TryAbort))
+	open := begin(t, s, "slow", "open")
+	tidemark("append", "plain", "-s", s.URL).ok(t)
+	return open
+}
+
+var unsteadyInTransactions = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z|(Ongoing +)[\dm]+s|((?:age|used|time)_ms":|producer |"id":)\d+`)
+
+func TestTransactionsLookAsTheGoldenFileSays(t *testing.T) {
+	s := connect(t)
+	session := transcript(`transactions
+		transactions list --all`)
+	open := fillWithTransactions(t, s)
+	later, err := engine.TransactionsOf(s.Engine).Init(t.Context(), engine.TransactionStart{
+		Producer: engine.TransactionProducer{Name: "later"}, Timeout: 15 * time.Minute,
+	})
+	require.NoError(t, err)
+	require.NoError(t, engine.TransactionsOf(s.Engine).AddGroup(t.Context(), later, "billing"))
+	session += transcript(`transactions
+		transactions list --prefix s --json
+		transactions list --all --prefix g
+		read --values
+		read --values --from 6
+		read --values --uncommitted
+		tail --values --uncommitted --last 2 --limit 2
+		offsets
+		offsets --json
+		offsets --uncommitted
+		groups reset billing --log default --to 7
+		groups reset billing --log default --to 8
+		groups reset billing --log default --to latest
+		groups
+		transactions abort good
+		transactions abort absent
+		transactions abort slow
+		transactions abort later --json
+		transactions
+		read --values
+		read --values --from 3
+		read --values --last 1
+		offsets
+		dump ` + s.Options.Engine.Dir + ` --values
+		dump ` + s.Options.Engine.Dir + ` --entries
+		dump ` + s.Options.Engine.Dir + ` --entries --from 6 --json`)
+	session = regexp.MustCompile(`dump \S+`).ReplaceAllString(session, "dump DIR")
+	session = unsteadyInTransactions.ReplaceAllString(session, "$1$2*")
+	golden(t, "transactions.txt", regexp.MustCompile(`\* +`).ReplaceAllString(session, "*  "))
+	require.Error(t, open.EndTransaction(t.Context(), kgo.TryCommit))
+}
+
+func TestTailGoesOnWhenTheTransactionCommits(t *testing.T) {
+	open := fillWithTransactions(t, connect(t))
+	lines, _ := background(t, nil, "tail", "--values")
+	require.Equal(t, "committed\n", until(t, lines, "committed"))
+	require.NoError(t, open.EndTransaction(t.Context(), kgo.TryCommit))
+	require.Equal(t, "open\nplain\n", until(t, lines, "plain"))
+	require.Equal(t, result{stdout: "committed\nopen\nplain\n"}, tidemark("read", "--values"))
+}
+
+func TestTheClientEndsAtEachOffsetOfALogWithTransactions(t *testing.T) {
+	s := connect(t)
+	require.NoError(t, fillWithTransactions(t, s).EndTransaction(t.Context(), kgo.TryAbort))
+	c, err := client.New(s.URL, nil)
+	require.NoError(t, err)
+	defer c.Close()
+	for log, offsets := range map[*client.Log][]uint64{c.Log(""): {0, 6}, c.Log("").Uncommitted().Partition(0): {0, 2, 3, 5, 6}} {
+		for from := range uint64(9) {
+			for stop := from; stop <= 8; stop++ {
+				var got, want []uint64
+				for _, offset := range offsets {
+					if from <= offset && offset < stop {
+						want = append(want, offset)
+					}
+				}
+				for r, err := range log.Tail(t.Context(), client.From(from), &client.TailOptions{StopAt: &stop}) {
+					require.NoError(t, err)
+					got = append(got, r.Offset)
+				}
+				require.Equal(t, want, got, "from %d to %d", from, stop)
+			}
+		}
+		page, err := log.Read(t.Context(), 0, nil)
+		require.NoError(t, err)
+		require.Len(t, page.Records, len(offsets))
+		require.EqualValues(t, 8, page.NextOffset)
+	}
+}
+
+func TestTransactionsAreListedAndAbortedThroughAnyMember(t *testing.T) {
+	t.Parallel()
+	c, _ := startCluster(t, 3, engine.Cluster{})
+	begin(t, c.Members[0], "slow", "open")
+	other := c.Others(c.Coordinator())[0].URL
+	require.Contains(t, tidemark("transactions", "-s", other).ok(t), "default/0")
+	tidemark("transactions", "abort", "slow", "-s", other).ok(t)
+	tidemark("transactions", "abort", "slow", "-s", other).fails(t, exitConflict)
+}
+
+func TestForcedPromotionNamesTheUnfinishedTransactions(t *testing.T) {
+	t.Parallel()
+	c, d := startCluster(t, 1, engine.Cluster{Manual: true})
+	fillWithTransactions(t, c.Members[0])
+	require.Contains(t, d.run("promote", "a", "--force", "--dry-run").ok(t), "LOG      PARTITION  TRANSACTION\ndefault  0          slow\n\n")
+}
+
+func TestRestoreCountsTheTransactionsThatItAborts(t *testing.T) {
+	fillWithTransactions(t, connect(t))
+	t.Chdir(t.TempDir())
+	tidemark("backup", "b").ok(t)
+	require.Contains(t, tidemark("restore", "b", "--data", "new").ok(t), "It has aborted 1 transaction that")
+	_, url, _ := serve(t, "--data", "new")
+	require.Equal(t, "committed\nplain\n", tidemark("read", "--values", "-s", url).ok(t))
+}
