@@ -121,7 +121,8 @@ func VerifyEncrypted(ctx context.Context, dir string, codec *wal.Codec, progress
 // after damage, and stops at an error of visit. It skips batches that are trimmed; the first one may
 // begin before start. The payload is valid until visit returns. A compacted entry has the LSN 0.
 //
-// On a member, Dump also passes the entries that the report calls [Uncommitted].
+// On a member, Dump also passes the entries that the report calls [Uncommitted]. It passes the batches of all
+// transactions, and then their markers.
 //
 // The name of the log may be "#" and its id. That works without the meta log.
 func Dump(ctx context.Context, dir, log string, partition int, visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {

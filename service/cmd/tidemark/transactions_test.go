@@ -70,6 +70,7 @@ func TestTransactionsLookAsTheGoldenFileSays(t *testing.T) {
 		read --values --last 1
 		offsets
 		dump ` + s.Options.Engine.Dir + ` --values
+		dump ` + s.Options.Engine.Dir + ` --values --uncommitted
 		dump ` + s.Options.Engine.Dir + ` --entries
 		dump ` + s.Options.Engine.Dir + ` --entries --from 6 --json`)
 	session = regexp.MustCompile(`dump \S+`).ReplaceAllString(session, "dump DIR")

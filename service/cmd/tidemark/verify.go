@@ -208,6 +208,8 @@ type dumpCommand struct {
 	From    uint64 `placeholder:"OFFSET" help:"Skip the records before this offset."`
 	Entries bool   `help:"Print a line for each stored entry instead: a batch, a trim, the marker that ends a transaction, or an entry of raft."`
 
+	Uncommitted bool `help:"Also print the records of open and aborted transactions."`
+
 	Generation *uint64 `placeholder:"N" help:"Read another copy than the present one of a member: logs/ID/PARTITION.N, or logs/ID/PARTITION for 0."`
 	recordFormat
 }
@@ -216,7 +218,7 @@ func (*dumpCommand) Help() string {
 	return "It needs no server, changes nothing, and works beside a running server. " +
 		"It skips damaged records, lists them on stderr, and has the exit codes of verify. " +
 		"On a member of a cluster, stderr also names the last records if they may not be committed. " +
-		"It also prints the records of open and aborted transactions, and stderr says if there are any. " +
+		"It leaves out the transactions without a readable commit, and stderr says if there are any. " +
 		"\"tidemark append --records\" reads the output of --json.\n\n" +
 		"--log '#ID' reads the log in logs/ID, even if the meta log does not list it. " +
 		"Use --generation as a last resort, if no member has a better copy.\n\n" +
@@ -231,21 +233,28 @@ func (c *dumpCommand) Run(t *tool) error {
 		return c.dumpDiverged(t, codec)
 	}
 	show := c.printer(t)
-	uncommitted := map[uint64]bool{} // the transactions with printed records and no commit, by number
-	visit := func(start uint64, lsn wal.LSN, e entry.Entry) error {
+	known := outcomes{pass: func(visit visitor) error {
+		_, err := c.pass(t, codec, visit)
+		return err
+	}}
+	var leftOut uint64 // batches
+	report, err := c.pass(t, codec, func(start uint64, lsn wal.LSN, e entry.Entry) error {
+		if e.Base < c.From && e.Next() <= c.From {
+			return nil
+		}
 		if c.Entries {
-			if e.Base < c.From && e.Next() <= c.From {
-				return nil
-			}
 			return t.putEntry(lsn, e)
 		}
-		if e.Marker().Commit {
-			delete(uncommitted, e.Transaction)
+		if !c.Uncommitted {
+			lacksCommit, err := known.lacksCommit(e)
+			if err != nil {
+				return err
+			} else if lacksCommit {
+				leftOut++
+				return nil
+			}
 		}
 		for r, err := range entry.RecordsFrom(e, max(start, c.From)) {
-			if e.Transaction != 0 && !e.Compacted { // compaction keeps only committed records, and may drop their marker
-				uncommitted[e.Transaction] = true
-			}
 			if err == nil {
 				err = show(r)
 			}
@@ -254,19 +263,13 @@ func (c *dumpCommand) Run(t *tool) error {
 			}
 		}
 		return nil
-	}
-	var report engine.Report
-	if c.Generation == nil {
-		report, err = engine.DumpEncrypted(t.ctx, c.Dir, codec, c.Log, int(c.Partition), visit)
-	} else {
-		report, err = engine.DumpGeneration(t.ctx, c.Dir, codec, c.Log, int(c.Partition), *c.Generation, visit)
-	}
+	})
 	if err != nil {
 		return explainKeys(err)
 	}
 	t.out.Flush() // the findings come after the records
-	if len(uncommitted) > 0 {
-		t.warn(fmt.Sprintf("the output has the records of %s without a commit; --entries shows their offsets", count(uint64(len(uncommitted)), "transaction")))
+	if leftOut > 0 {
+		t.warn(fmt.Sprintf("the output lacks %s of open or aborted transactions; --uncommitted prints them", count(leftOut, "append")))
 	}
 	text := c.describeFindings(report) + describeUncommitted(report) + describeNotes(report.Notes)
 	if t.json && text != "" {
@@ -275,6 +278,13 @@ func (c *dumpCommand) Run(t *tool) error {
 		fmt.Fprint(t.stderr, harmless(text))
 	}
 	return exitOf[report.Verdict]
+}
+
+func (c *dumpCommand) pass(t *tool, codec *wal.Codec, visit visitor) (engine.Report, error) {
+	if c.Generation == nil {
+		return engine.DumpEncrypted(t.ctx, c.Dir, codec, c.Log, int(c.Partition), visit)
+	}
+	return engine.DumpGeneration(t.ctx, c.Dir, codec, c.Log, int(c.Partition), *c.Generation, visit)
 }
 
 func (c *dumpCommand) dumpDiverged(t *tool, codec *wal.Codec) error {
