@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark/tidemark/service/client"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
 // withAllOutcomes returns a rig whose log "default" has these offsets, and the producer of the open transaction:
@@ -125,6 +126,20 @@ func TestAnAbortedTransactionIsListedHoweverFewOfItsRecordsFit(t *testing.T) {
 		require.Equal(t, []string{"first", "second"}, p.committedWithin("default", size))
 	}
 	require.Len(t, fetched(p.ask(fetchingCommitted("default", 0)))[0].AbortedTransactions, 1)
+}
+
+func TestACompactedBatchDoesNotReachIntoAListedAbort(t *testing.T) {
+	r := simulate(t)
+	r.create("table", &pb.LogConfig{Compact: true})
+	p, other := r.dial().transactor("app"), r.dial().transactor("other")
+	p.writeKey("table", "kept")
+	p.commit()
+	p.writeKey("table", "aborted")
+	other.writeKey("table", "other")
+	p.abort()
+	require.NoError(t, r.Engine.CompactLog(r.ctx, "table")) // it ends before the marker
+	other.commit()
+	require.Equal(t, []string{"kept", "other"}, p.committed("table"))
 }
 
 func TestAPendingOffsetIsAnErrorAndNeverOffsetZero(t *testing.T) {

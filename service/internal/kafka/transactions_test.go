@@ -183,7 +183,46 @@ func committedIn(t *testing.T, p kmsg.FetchResponseTopicPartition, offset int64)
 	for _, record := range decoded.Records {
 		values = append(values, string(record.Value))
 	}
+	require.Equal(t, values, committedForJava(t, p, offset))
 	return values, next
+}
+
+// committedForJava returns the values that Java and sarama take. For them, a listed transaction begins with the
+// first batch that ends in its range. franz-go looks at where a batch begins.
+func committedForJava(t *testing.T, p kmsg.FetchResponseTopicPartition, offset int64) (values []string) {
+	waiting, dropping := slices.Clone(p.AbortedTransactions), map[int64]bool{}
+	for rest := p.RecordBatches; len(rest) > 0; {
+		var b kmsg.RecordBatch
+		require.NoError(t, b.ReadFrom(rest))
+		one := kmsg.FetchResponseTopicPartition{RecordBatches: rest[:12+b.Length]}
+		rest = rest[12+b.Length:]
+		waiting = slices.DeleteFunc(waiting, func(a kmsg.FetchResponseTopicPartitionAbortedTransaction) bool {
+			begins := a.FirstOffset <= b.FirstOffset+int64(b.LastOffsetDelta)
+			dropping[a.ProducerID] = dropping[a.ProducerID] || begins
+			return begins
+		})
+		options := kgo.ProcessFetchPartitionOpts{Offset: offset, KeepControlRecords: true}
+		decoded, _ := kgo.ProcessFetchPartition(options, &one, kgo.DefaultDecompressor(), nil)
+		for _, record := range decoded.Records {
+			if record.Attrs.IsControl() && record.Key[3] == 0 { // an abort
+				dropping[b.ProducerID] = false
+			} else if !record.Attrs.IsControl() && !dropping[b.ProducerID] {
+				values = append(values, string(record.Value))
+			}
+		}
+	}
+	return values
+}
+
+// writeKey writes a record whose key is its value.
+func (p *transactor) writeKey(topic, key string) {
+	p.t.Helper()
+	record := kmsg.Record{Key: []byte(key), Value: []byte(key)}
+	record.Length = int32(len(record.AppendTo(nil)) - 1)
+	b := batchOf(key)
+	b.Records = record.AppendTo(nil)
+	requireCode(p.t, nil, produced(p.ask(p.sending(topic, b))).ErrorCode)
+	p.sequences[topic]++
 }
 
 // committedWithin returns all that a consumer with read_committed gets now, in answers of up to maxBytes.

@@ -14,7 +14,13 @@ type abortedTransaction = kmsg.FetchResponseTopicPartitionAbortedTransaction
 
 // noteAborted lists the transaction of an entry that is in the result, if that is aborted. It lists each one once, also
 // across rounds: franz-go would otherwise drop the producer's next transaction too.
+//
+// A compacted batch covers the dropped offsets after it, which may be aborted ones. Java drops a batch that ends
+// in a listed range, so the range begins after that batch.
 func (s *source) noteAborted(at engine.CommittedCursor, e entry.Entry) {
+	if e.Compacted {
+		s.compactedBelow = e.Next()
+	}
 	first, aborted := at.Aborted()
 	if listed, ok := s.listedFrom[e.Producer.ID]; !aborted || ok && listed == first {
 		return
@@ -25,7 +31,7 @@ func (s *source) noteAborted(at engine.CommittedCursor, e entry.Entry) {
 	s.listedFrom[e.Producer.ID] = first
 	s.result.AbortedTransactions = append(s.result.AbortedTransactions, abortedTransaction{
 		ProducerID:  int64(e.Producer.ID),
-		FirstOffset: int64(first),
+		FirstOffset: int64(max(first, s.compactedBelow)),
 	})
 }
 

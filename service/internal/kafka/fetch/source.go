@@ -20,7 +20,8 @@ type source struct {
 	result     kmsg.FetchResponseTopicPartition
 	atEnd      bool // there is nothing for the consumer until the partition changes
 
-	listedFrom map[uint64]uint64 // by producer: the first offset of its last transaction in result.AbortedTransactions
+	compactedBelow uint64            // the end of the last compacted entry in result
+	listedFrom     map[uint64]uint64 // by producer: the first offset of its last transaction in result.AbortedTransactions
 }
 
 // resetResult gives s a result without batches and bounds.
