@@ -558,7 +558,8 @@ func TestAnOperatorAbortsATransactionAndFencesItsProducer(t *testing.T) {
 			x := r.app(name).write("a", "x").write("b", "x")
 			require.NoError(t, abort(x))
 			r.shows("b", "")
-			require.Error(t, x.end(x.ending(true)))
+			requireRefusal(t, TransactionFenced, x.end(x.ending(true)))
+			requireRefusal(t, TransactionFenced, x.end(x.ending(false)))
 			requireReason(t, reason.Conflict, abort(x))
 		}
 	})

@@ -71,7 +71,7 @@ func (c *copying) noteCompaction() {
 
 // noteMerged lets a restore see whether compaction has dropped records for a transaction that the restore must abort.
 func (c *copying) noteMerged() {
-	if c.Manifest().End == 0 || !c.HasHadTransactions() {
+	if c.Manifest().End == 0 || c.HighestTransactionNumber() == 0 {
 		return
 	}
 	merged := c.Manifest().End

@@ -64,9 +64,8 @@ func (c *Cleaner) compact(ctx context.Context, p *Log, cover coverage, lost func
 		return storage.Translate(p.Name, ctx.Err())
 	}
 	began := time.Now()
-	pass, err := c.preparePass(p, cover)
+	pass, err := c.preparePass(p, cover, lost)
 	if err == nil {
-		pass.Lost = lost
 		err = c.runPass(ctx, p, pass)
 	}
 	if errors.Is(err, compact.ErrStaged) { // the leader's runs replace these
@@ -84,7 +83,7 @@ func (c *Cleaner) compact(ctx context.Context, p *Log, cover coverage, lost func
 	return err
 }
 
-func (c *Cleaner) preparePass(p *Log, cover coverage) (pass compact.Pass, err error) {
+func (c *Cleaner) preparePass(p *Log, cover coverage, lost func(first, end uint64)) (pass compact.Pass, err error) {
 	p.Maintenance.Lock()
 	defer p.Maintenance.Unlock()
 	if closed := p.refusal(); closed != nil {
@@ -109,12 +108,17 @@ func (c *Cleaner) preparePass(p *Log, cover coverage) (pass compact.Pass, err er
 		KeepTombstones: millis(config.DeleteRetentionMs),
 		MaxKeys:        c.maxKeys,
 		RunSize:        int64(config.SegmentBytes),
+		Lost:           lost,
 		Room: func(size int64) error {
 			return cmp.Or(checkSetToCompact(p), p.env.Dir.Space.RoomToCompact(p.Name, size))
 		},
 	}
-	if p.HasHadTransactions() {
-		pass.Void, err = p.Void(roots, before)
+	if p.HighestTransactionNumber() > 0 {
+		children := p.Children
+		if lost != nil {
+			children = p.SalvagedChildren
+		}
+		pass.Void, err = p.Void(roots, children, before)
 		if err != nil {
 			return pass, err
 		}

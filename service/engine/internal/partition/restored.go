@@ -106,7 +106,7 @@ func (p *Restored) purge(ctx context.Context, covers prefix) error {
 
 // pass makes runs of the default size. Many small ones would add their headers to the size of the partition.
 func (p *Restored) pass(ctx context.Context, before wal.LSN, keepTombstones time.Duration) error {
-	void, err := p.files.Void(p.Aborts, before)
+	void, err := p.files.Void(p.Aborts, p.files.Children, before)
 	if err != nil {
 		return err
 	}

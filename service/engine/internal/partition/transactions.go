@@ -114,9 +114,9 @@ func (t *tracker) OpenTransactions() []committed.Open {
 	return t.mu.committed.Transactions.AllOpen()
 }
 
-// HasHadTransactions reports whether any has ended here.
-func (t *tracker) HasHadTransactions() bool {
+// HighestTransactionNumber returns the highest number of any transaction or decision here, or 0 if there was none.
+func (t *tracker) HighestTransactionNumber() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.mu.committed.Transactions.LastDecision > 0
+	return t.mu.committed.Transactions.Highest()
 }

@@ -20,7 +20,7 @@ import (
 func (c *Coordinator) endOrphans(ctx context.Context) (err error) {
 	for p := range c.config.Logs.Opened {
 		for _, open := range p.OpenTransactions() {
-			if open.Number <= c.table.Counter() && c.table.ByNumber(open.Number) == nil && p.Leader().Here {
+			if c.isOrphan(open) && p.Leader().Here {
 				err = errors.Join(err, c.endOrphan(ctx, p, open))
 			}
 		}
@@ -28,10 +28,27 @@ func (c *Coordinator) endOrphans(ctx context.Context) (err error) {
 	return err
 }
 
+func (c *Coordinator) isOrphan(open committed.Open) bool {
+	return open.Number <= c.table.Counter() && !transactors.HasTransaction(c.table.ByNumber(open.Number), open.Number, open.Producer.ID)
+}
+
+// passLostNumbers raises the counter above all numbers in the partitions of the coordinator. They are higher only if the meta log
+// of a single server was repaired, or replaced by an older copy.
+func (c *Coordinator) passLostNumbers() error {
+	var highest uint64
+	for p := range c.config.Logs.Opened {
+		highest = max(highest, p.HighestTransactionNumber())
+	}
+	if highest <= c.table.Counter() || c.checkLeads() != nil {
+		return nil
+	}
+	return inSteps(c, []uint64{highest}, func(d *transactors.Draft, _ []uint64) { d.Reach(highest) })
+}
+
 // endOrphan commits it if the catalog still knows that outcome. Otherwise it aborts it.
 func (c *Coordinator) endOrphan(ctx context.Context, p *partition.Log, open committed.Open) error {
 	isCommitted := slices.ContainsFunc(c.table.All(), func(t *pb.Transactor) bool {
-		return t.Number == open.Number && transactors.IsCommitted(t)
+		return transactors.HasTransaction(t, open.Number, open.Producer.ID) && transactors.IsCommitted(t)
 	})
 	end := partition.Ending{Producer: open.Producer, Number: open.Number, Decision: c.table.Counter(), Commit: isCommitted, OnlyIfOpen: true}
 	ctx, cancel := context.WithTimeout(ctx, patience)

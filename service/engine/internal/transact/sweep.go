@@ -47,7 +47,7 @@ func Sweep(c *Coordinator) error {
 	overdue := slices.DeleteFunc(c.table.Unfinished(), func(t *pb.Transactor) bool { return !transactors.IsOverdue(t, now) })
 	aborting := inSteps(c, overdue, func(d *transactors.Draft, step []*pb.Transactor) {
 		for _, t := range step {
-			d.Abort(t.Name, t.Number) // its producer may have committed just now
+			d.TimeOut(t.Name, t.Number)
 		}
 	})
 	for _, t := range overdue {
@@ -90,6 +90,9 @@ func inSteps[Item any](c *Coordinator, items []Item, step func(*transactors.Draf
 
 // Maintain is Sweep with the rarer work. It forgets the ids that have expired, and ends the orphans in the partitions of this server.
 func Maintain(ctx context.Context, c *Coordinator) error {
+	if err := c.passLostNumbers(); err != nil {
+		return err
+	}
 	if c.table.Counter() == 0 && len(c.table.All()) == 0 {
 		return nil
 	}

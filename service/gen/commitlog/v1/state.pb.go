@@ -2629,6 +2629,7 @@ type TransactorChange struct {
 	// Its partitions and pending offsets are only the added ones. Those of the same transaction stay.
 	Next          *Transactor `protobuf:"bytes,3,opt,name=next,proto3" json:"next,omitempty"`
 	Forget        []string    `protobuf:"bytes,4,rep,name=forget,proto3" json:"forget,omitempty"`
+	Counter       uint64      `protobuf:"varint,5,opt,name=counter,proto3" json:"counter,omitempty"` // raises Transactors.counter, after the meta log has lost commands
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2689,6 +2690,13 @@ func (x *TransactorChange) GetForget() []string {
 		return x.Forget
 	}
 	return nil
+}
+
+func (x *TransactorChange) GetCounter() uint64 {
+	if x != nil {
+		return x.Counter
+	}
+	return 0
 }
 
 type Transactors struct {
@@ -3475,12 +3483,13 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"[\n" +
 	"\x0ePendingOffsets\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x123\n" +
-	"\aoffsets\x18\x02 \x03(\v2\x19.commitlog.v1.GroupOffsetR\aoffsets\"\x84\x01\n" +
+	"\aoffsets\x18\x02 \x03(\v2\x19.commitlog.v1.GroupOffsetR\aoffsets\"\x9e\x01\n" +
 	"\x10TransactorChange\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x06R\x05after\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x06R\x05stamp\x12,\n" +
 	"\x04next\x18\x03 \x01(\v2\x18.commitlog.v1.TransactorR\x04next\x12\x16\n" +
-	"\x06forget\x18\x04 \x03(\tR\x06forget\"i\n" +
+	"\x06forget\x18\x04 \x03(\tR\x06forget\x12\x18\n" +
+	"\acounter\x18\x05 \x01(\x04R\acounter\"i\n" +
 	"\vTransactors\x12*\n" +
 	"\x03all\x18\x01 \x03(\v2\x18.commitlog.v1.TransactorR\x03all\x12\x18\n" +
 	"\acounter\x18\x02 \x01(\x04R\acounter\x12\x14\n" +

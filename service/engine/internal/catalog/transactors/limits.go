@@ -30,7 +30,7 @@ const (
 const (
 	transactorOverhead = 160 // bytes
 	partitionCost      = 10
-	groupOverhead      = 16
+	groupOverhead      = 256 // as for a stored group, since a commit cannot refuse its offsets
 	offsetOverhead     = 48
 )
 

@@ -189,11 +189,26 @@ func (d *Draft) Abort(name string, number uint64) error {
 	case old.GetNumber() != number:
 		return WrongState.err(name, "its transaction has ended meanwhile")
 	case IsOngoing(old):
-		d.decide(old, pb.Transactor_PREPARE_ABORT, raiseEpoch(old.Producer))
+		d.decide(old, pb.Transactor_PREPARE_ABORT, raiseEpoch(nil))
 	case IsCommitted(old):
 		return WrongState.err(name, "its transaction is committed already")
 	}
 	return nil
+}
+
+// TimeOut aborts the transaction with that number, if it is still ongoing. Its producer may ask for the new epoch, and go on.
+func (d *Draft) TimeOut(name string, number uint64) {
+	if old := d.find(name); old.GetNumber() == number && IsOngoing(old) {
+		d.decide(old, pb.Transactor_PREPARE_ABORT, raiseEpoch(old.Producer))
+	}
+}
+
+// Reach raises the counter to a number that a partition has.
+func (d *Draft) Reach(number uint64) {
+	if d.counter < number {
+		d.counter = number
+		d.add(&pb.TransactorChange{Counter: number})
+	}
 }
 
 // IsOverdue reports whether the ongoing transaction of t has exceeded its timeout.

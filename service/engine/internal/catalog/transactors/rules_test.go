@@ -154,7 +154,7 @@ func TestAProducerGoesOnAfterATimeoutInItsLastEpoch(t *testing.T) {
 	p := c.exhausted("x")
 	require.NoError(t, c.add(p, Addition{Partitions: []uint64{1}}))
 	d := c.draft()
-	require.NoError(t, d.Abort("x", c.Find("x").Number))
+	d.TimeOut("x", c.Find("x").Number)
 	c.apply(d)
 	c.mark("x")
 

@@ -68,6 +68,12 @@ func IsCommitted(t *pb.Transactor) bool {
 	return t.GetState() == pb.Transactor_PREPARE_COMMIT || t.GetState() == pb.Transactor_COMPLETE_COMMIT
 }
 
+// HasTransaction reports whether the last transaction of t has that number and that producer. The number alone is
+// not enough: if the meta log has lost commands, their numbers are used again.
+func HasTransaction(t *pb.Transactor, number, producer uint64) bool {
+	return t.GetNumber() == number && cmp.Or(t.GetMarkedAs(), t.GetProducer()).GetId() == producer
+}
+
 // HasPartition reports whether the unfinished transaction of t has the partition with that raft group.
 func HasPartition(t *pb.Transactor, group uint64) bool {
 	_, found := slices.BinarySearch(t.GetPartitions(), group)

@@ -175,6 +175,7 @@ func (t *Table) Apply(c *pb.TransactorChange, commit func(*pb.Transactor, *pb.Pe
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.stamp = c.Stamp
+	t.mu.counter = max(t.mu.counter, c.Counter)
 	for _, name := range c.Forget {
 		t.set(name, nil)
 	}

@@ -52,6 +52,15 @@ func (t *Transactions) AllOpen() []Open {
 	return slices.SortedFunc(maps.Values(t.open), func(a, b Open) int { return cmp.Compare(a.First, b.First) })
 }
 
+// Highest returns the highest number of any transaction or decision.
+func (t *Transactions) Highest() uint64 {
+	highest := t.LastDecision
+	for _, o := range t.open {
+		highest = max(highest, o.Number)
+	}
+	return highest
+}
+
 // Apply notes entry e, which has that LSN.
 func (t *Transactions) Apply(lsn wal.LSN, e entry.Entry) {
 	if e.Transaction == 0 {

@@ -14,18 +14,47 @@ import (
 
 // Children reads the links in a marker, for an [aborts.Finder].
 func (f *Files) Children(of entry.Link) ([]entry.Link, error) {
-	f.CountRead()
 	lsn := wal.LSN(of.LSN)
-	data, err := f.WAL().Read(lsn, nil)
-	if err != nil {
-		f.writer.NoteDamage(err)
-		return nil, storage.Translate(f.Name, err)
-	}
-	e, err := f.Decode(lsn, data)
+	e, err := f.readEntry(lsn)
 	if err == nil && (e.Kind != entry.KindMarker || e.Base != of.Offset) {
 		err = f.Damaged(lsn, fmt.Errorf("%w: it has %v at offset %d, want the marker at %d", entry.ErrMalformed, e.Kind, e.Base, of.Offset))
 	}
 	return e.Marker().Children, err
+}
+
+// SalvagedChildren is Children for a pass that gives up damaged records. In place of a damaged marker's links, it returns one
+// for each readable abort in the range of that marker's tree.
+func (f *Files) SalvagedChildren(of entry.Link) ([]entry.Link, error) {
+	children, err := f.Children(of)
+	if reason.Of(err) != reason.Corrupt {
+		return children, err
+	}
+	for lsn := wal.LSN(of.LSN) - 1; lsn >= f.WAL().FirstLSN(); lsn-- {
+		e, err := f.readEntry(lsn)
+		if reason.Of(err) == reason.Corrupt {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		if e.Base <= of.Lowest {
+			break
+		}
+		if m := e.Marker(); e.Kind == entry.KindMarker {
+			m.Children = nil
+			children = append(children, aborts.Roots{}.With(uint64(lsn), e.Header, m)...)
+		}
+	}
+	return children, nil
+}
+
+func (f *Files) readEntry(lsn wal.LSN) (entry.Entry, error) {
+	f.CountRead()
+	data, err := f.WAL().Read(lsn, nil)
+	if err != nil {
+		f.writer.NoteDamage(err)
+		return entry.Entry{}, storage.Translate(f.Name, err)
+	}
+	return f.Decode(lsn, data)
 }
 
 // Void returns the [compact.Pass].Void for the entries below an LSN. They must be stable for the roots.
@@ -33,7 +62,9 @@ func (f *Files) Children(of entry.Link) ([]entry.Link, error) {
 // The pass drops aborted batches, so the runs have only committed ones. It also drops the markers of commits, except at
 // its end: Kafka's consumers reach the end of a partition only by a batch. That marker and those of aborts expire like
 // tombstones. Until then, a backup that has copied an aborted batch still learns its outcome.
-func (f *Files) Void(roots aborts.Roots, before wal.LSN) (func(compact.Record) (bool, error), error) {
+func (f *Files) Void(
+	roots aborts.Roots, children func(entry.Link) ([]entry.Link, error), before wal.LSN,
+) (func(compact.Record) (bool, error), error) {
 	if before <= max(f.Manifest().Tail, f.WAL().FirstLSN()) {
 		return nil, nil
 	}
@@ -41,7 +72,7 @@ func (f *Files) Void(roots aborts.Roots, before wal.LSN) (func(compact.Record) (
 	if err != nil && reason.Of(err) != reason.Corrupt { // after damage, all markers stay
 		return nil, err
 	}
-	finder := aborts.Finder{Children: f.Children}
+	finder := aborts.Finder{Children: children}
 	finder.Use(roots)
 	return func(r compact.Record) (bool, error) {
 		e, err := entry.Decode(r.Data)
