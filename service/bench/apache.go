@@ -27,6 +27,8 @@ controller.quorum.voters=%s
 default.replication.factor=%[5]d
 offsets.topic.replication.factor=%[5]d
 min.insync.replicas=%[6]d
+transaction.state.log.replication.factor=%[5]d
+transaction.state.log.min.isr=%[6]d
 log.dirs=data
 log.segment.delete.delay.ms=100
 `
@@ -121,8 +123,9 @@ func (b *brokers) clear(ctx context.Context) error {
 	})
 }
 
-// startApache starts n brokers of Apache Kafka with their files below dir, and waits until all have joined.
-func startApache(ctx context.Context, dir string, n int) (peer.Group, error) {
+// startApache starts n brokers of Apache Kafka with their files below dir, and waits until all have joined. Each of
+// extra is a line for their settings.
+func startApache(ctx context.Context, dir string, n int, extra ...string) (peer.Group, error) {
 	jars, err := apacheJars(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("get Apache Kafka, or pass -apache=false: %w", err)
@@ -139,7 +142,7 @@ func startApache(ctx context.Context, dir string, n int) (peer.Group, error) {
 	var group peer.Group
 	for i := range n {
 		settings := fmt.Sprintf(apacheSettings, i+1, brokers[i], controllers[i], strings.Join(voters, ","), n, n/2+1)
-		p, err := launchBroker(ctx, dir, jars, settings)
+		p, err := launchBroker(ctx, dir, jars, settings+strings.Join(extra, "\n"))
 		if err != nil {
 			group.Kill()
 			return nil, err

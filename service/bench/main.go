@@ -177,6 +177,18 @@
 //
 // A partition pauses from the moment when its reader gives it up until a client gets it. The run fails if a partition
 // has two readers. The servers have their default heartbeat intervals, and take their turns one after the other.
+//
+// # Transactions
+//
+// 64 producers, and then one, commit transactions in closed loops. They are clients of franz-go, and speak KIP-890.
+//
+//	go run ./bench -scale transactions -warm-up 4s
+//
+// A transaction has four records for a topic with one partition, and otherwise one for each partition, but at least four. One
+// Tidemark server, three members and one broker of Apache Kafka take turns as in "rates". Tidemark syncs each step, and Kafka none.
+//
+// Kafka answers a commit before it has written the markers. If the next transaction comes too early, the broker pauses it for 20 ms.
+// That pause may decide the rate of few producers. The flag -backoff shortens it.
 package main
 
 import (
@@ -219,6 +231,7 @@ type plan struct {
 	apache     bool          // measure Apache Kafka too
 	flush      bool          // and a single broker also with syncs
 	warmUp     time.Duration // the least of Apache Kafka, in each row
+	backoff    time.Duration // of Apache Kafka, while the last transaction of a producer ends; 0: its default
 	minimal    bool          // measure the minimal broker too
 	checks     bool          // it checks and hashes the batches
 	files      bool          // it has a file for each partition
@@ -240,12 +253,13 @@ func main() {
 		"kafka-latency, kafka-pipelined, kafka-consume, kafka-old-reader")
 	flag.BoolVar(&p.cluster, "cluster", false, "measure clusters of three: the rows latency, clients, shared and disk, also with kafka-")
 	flag.DurationVar(&p.sync, "sync", 4*time.Millisecond, "with -cluster, how long strace delays each sync; 0: no strace")
-	flag.StringVar(&p.scale, "scale", "", "measure a `table` about many partitions: rates, life, elections, moves or join.\n"+
+	flag.StringVar(&p.scale, "scale", "", "measure a `table` about many partitions: rates, life, elections, moves, join or transactions.\n"+
 		"The rows of rates are closed, pipelined, members-closed, members-pipelined, large and latency; those of life are single and members")
-	flag.Func("partitions", "with -scale, the `numbers` of partitions (default: 1,12,100,1000 for rates, 10000 for life, 1000 for elections, 42 for moves)", p.setPartitions)
+	flag.Func("partitions", "with -scale, the `numbers` of partitions (default: 1,12,100,1000 for rates, 10000 for life, 1000 for elections, 42 for moves, 1,12 for transactions)", p.setPartitions)
 	flag.IntVar(&p.rateMiB, "rate", 4, "with -scale moves, the `MiB` a second that all members together take for new replicas")
-	flag.BoolVar(&p.apache, "apache", true, "with -scale rates, measure Apache Kafka too")
-	flag.DurationVar(&p.warmUp, "warm-up", 30*time.Second, "with -scale rates, the least time for which Apache Kafka warms up in each heat")
+	flag.BoolVar(&p.apache, "apache", true, "with -scale rates, join or transactions, measure Apache Kafka too")
+	flag.DurationVar(&p.warmUp, "warm-up", 30*time.Second, "with -scale rates or transactions, the least time for which Apache Kafka warms up in each heat")
+	flag.DurationVar(&p.backoff, "backoff", 0, "with -scale transactions, Apache Kafka's add.partitions.to.txn.retry.backoff.ms; 0: its default")
 	flag.BoolVar(&p.flush, "flush", true, "with -scale rates, measure a single Apache Kafka also with flush.messages=1")
 	flag.BoolVar(&p.minimal, "minimal", false, "with -scale rates, also measure a broker that only writes and syncs its requests")
 	flag.BoolVar(&p.checks, "checks", false, "with -minimal, that broker also checks and hashes each batch, as Tidemark must")
@@ -253,7 +267,7 @@ func main() {
 	flag.StringVar(&p.baseline, "baseline", "", "with -scale rates, another tidemark `program` to compare with")
 	flag.StringVar(&p.ceiling, "ceiling", "", "with -scale rates, also measure Tidemark in this `directory` on a tmpfs, where a sync costs nothing")
 	flag.StringVar(&p.svg, "svg", "", "with -scale rates, draw a chart into this `file`")
-	flag.StringVar(&p.profile, "profile", "", "with -scale rates, let perf record Tidemark in one more turn, into this `directory`")
+	flag.StringVar(&p.profile, "profile", "", "with -scale rates or transactions, let perf record Tidemark in one more turn, into this `directory`")
 	flag.Parse()
 	if p.dir == "" && p.cluster {
 		p.dir = "/dev/shm"

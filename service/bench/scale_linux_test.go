@@ -54,6 +54,10 @@ func TestTablesOfManyPartitionsRun(t *testing.T) {
 		t.Parallel()
 		run(t, plan{scale: "join", partitions: []int{15}}, `consumer \| 5.000 \| 0.000 \|`, `range \| [\d.]+ \| [1-9]`)
 	})
+	t.Run("transactions", func(t *testing.T) {
+		t.Parallel()
+		run(t, plan{scale: "transactions", partitions: []int{2}}, `\| 64 \| 2 \| Tidemark \| \d`, `\| 1 \| 2 \| Tidemark, three members \| \d`)
+	})
 	t.Run("elections", func(t *testing.T) {
 		t.Parallel()
 		run(t, plan{scale: "elections", partitions: []int{3}}, `\| 10ms( \| \d+){4} \|`)

@@ -54,6 +54,8 @@ func (p plan) scaleTable() (table, error) {
 		return p.movesTable, nil
 	case p.scale == "join":
 		return p.joinTable, nil
+	case p.scale == "transactions":
+		return p.transactionsTable, nil
 	case p.scale == "elections":
 		return func(ctx context.Context, w io.Writer, bin, root string) error {
 			for _, n := range p.partitionsOr(1000) {
@@ -64,7 +66,7 @@ func (p plan) scaleTable() (table, error) {
 			return nil
 		}, nil
 	}
-	return nil, fmt.Errorf("-scale is %q, want rates, life, elections, moves or join", p.scale)
+	return nil, fmt.Errorf("-scale is %q, want rates, life, elections, moves, join or transactions", p.scale)
 }
 
 // startEmpty starts one server or three members in a new directory below root. They have no log.
