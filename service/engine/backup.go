@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/engine/internal/export"
 	"github.com/tidemark/tidemark/service/engine/internal/restore"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/backup"
 	"github.com/tidemark/tidemark/wal/archive"
@@ -24,7 +25,7 @@ func (e *Engine) ReadBackup(ctx context.Context, req *pb.ReadBackupRequest) (*pb
 	if e.member != nil {
 		others = e.member
 	}
-	return export.Read(ctx, e.logs, others, req, began, cmp.Or(e.pieceSize, backup.PieceSize))
+	return export.Read(ctx, e.logs, others, req, began, cmp.Or(e.pieceSize, e.options.BackupPieceSize, backup.PieceSize))
 }
 
 // The fields of these types are documented where they are declared.
@@ -44,5 +45,10 @@ type (
 // After an error the directory is empty. After a crash [Open] refuses it. If a piece is damaged or
 // missing, the reason is Corrupt. If the codec lacks a key, the error is wal.ErrKey.
 func Restore(ctx context.Context, from archive.Store, options RestoreOptions) (Restored, error) {
-	return restore.Run(ctx, from, options, nil)
+	return RestoreOn(ctx, nil, from, options)
+}
+
+// RestoreOn is [Restore] on another file system: see [Options].Disk.
+func RestoreOn(ctx context.Context, disk *Disk, from archive.Store, options RestoreOptions) (Restored, error) {
+	return restore.Run(ctx, from, options, (*storage.Disk)(disk))
 }
