@@ -47,7 +47,7 @@ part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter
 part collector "the OpenTelemetry collector's own tests on adapter/otel, and 20 kills of a real collector" with_collector 'adapter/otel bench/engines/otel bench/engines/go.mod' "$log adapter/compress"
 part backlog 'the start of wal/queue and of adapter/otel after a kill, with 1 GiB and 10 GiB' large_backlogs 'bench/engines/otel bench/engines/go.mod' "$log adapter/otel"
 part service 'the server at scale ci, with Chromium' service_at_ci 'service docs/cluster' "$below_service"
-part simulation 'the cluster with 1,000 seeds' 'go test -C service ./cluster -scale ci -sim.seeds 1000 -timeout 30m' service/cluster "$below_service service"
+part simulation 'the cluster with 1,000 seeds, and 3,000 with transactions' simulations service/cluster "$below_service service"
 part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"
 part rig 'each row of the fault rig, at a tenth of its size' short_rig service/faults "$below_service service"
 part deploy 'the unit, the chart and the Compose file as processes, and updates on the API server of Kubernetes' deployments service/deploy "$below_service service"
@@ -97,6 +97,8 @@ for n in 0 1 2 3 4 5 6 7 8 9; do
 	long_part seeds-$((n + 1)) '10,000 seeds of the cluster' \
 		"go test -C service ./cluster -timeout 0 -v -run ^TestSimulation\$ -sim.first $((n * 10000 + 1)) -sim.seeds 10000" service/cluster "$below_service service"
 done
+long_part transactions '50,000 seeds of the cluster with transactions' \
+	"go test -C service ./cluster $long_test -run ^TestTransactions\$" service/cluster "$below_service service"
 long_part conformance "over 100,000 requests, compared with Apache Kafka's answers" long_conformance 'service/internal/apache service/internal/kafka' "$below_service service"
 long_part full-rig 'each row of the fault rig, at its full size' 'rig -row all' service/faults "$below_service service"
 
@@ -229,6 +231,11 @@ service_at_ci() {
 	cd service
 	# shellcheck disable=SC2046
 	TEST_SCALE=ci go test $(go list ./engine ./... ./bench/browser | grep -vxF "$module/service/cluster") -timeout 30m
+}
+
+simulations() {
+	go test -C service ./cluster -scale ci -sim.seeds 1000 -skip '^TestTransactions$' -timeout 30m
+	go test -C service ./cluster -sim.seeds 3000 -run '^TestTransactions$' -timeout 30m
 }
 
 with_kafka() {

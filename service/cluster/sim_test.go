@@ -64,6 +64,7 @@ package cluster_test
 //	simcheck_test.go     the invariants; simforce_test.go has those of a forced promotion
 //	simvoters_test.go    the invariants of a change of voters; simstatus_test.go has those of the status
 //	simfileless_test.go  the states of replicas without files
+//	simtransact_test.go  transactions, which have runs of their own
 //	simfeatures_test.go  the rare situations, which have files of their own
 
 import (
@@ -108,11 +109,17 @@ var simKinds = []string{
 }
 
 func TestSimulation(t *testing.T) {
+	n, totals := runSeeds(t, scale.Pick[uint64](t, 5, 50, 400, 100_000))
+	requireKinds(t, totals, dueKinds(n))
+}
+
+// runSeeds runs the seeds that the flags ask for, or else the usual number. It returns their number and their events.
+func runSeeds(t *testing.T, usual uint64) (n uint64, totals map[string]int) {
 	first, n, trace := *simFirst, *simSeeds, io.Writer(nil)
 	if *simSeed != 0 {
 		first, n, trace = *simSeed, 1, sysmon.QuietStdout{}
 	} else if n == 0 {
-		n = scale.Pick[uint64](t, 5, 50, 400, 100_000)
+		n = usual
 	}
 	require.True(t, *simFeature == "" || featureOf(first).name != "", "there is no feature %q", *simFeature)
 	t.Setenv("GODEBUG", os.Getenv("GODEBUG")+",tracebacklabels=1")
@@ -129,7 +136,7 @@ func TestSimulation(t *testing.T) {
 		if s.broken != "" {
 			t.Errorf("seed %d: %s\nreplay: %s", seed, s.broken, replayOf(seed))
 			if failed++; failed == *simFails {
-				return
+				t.FailNow()
 			}
 		}
 	}
@@ -138,8 +145,12 @@ func TestSimulation(t *testing.T) {
 		fmt.Fprintf(&table, "\n%12d %s", totals[kind], kind)
 	}
 	t.Logf("seeds %d to %d, %d failed, %v%s", first, first+n-1, failed, time.Since(began).Round(time.Millisecond), &table)
-	for _, kind := range dueKinds(n) {
-		require.NotZero(t, totals[kind], "%d seeds had no %s", n, kind)
+	return n, totals
+}
+
+func requireKinds(t *testing.T, totals map[string]int, kinds []string) {
+	for _, kind := range kinds {
+		require.NotZero(t, totals[kind], "the seeds had no %s", kind)
 	}
 }
 

@@ -31,6 +31,10 @@ type ledger struct {
 	absent  map[uint64]bool    // the same; see noteAbsent
 	wishes  wishes
 
+	transactionalIDs []*transactionalID
+	transactions     []*transaction // by number, from 1 on
+	vault            vault
+
 	forced     bool // see forceAlone
 	rolledBack bool // a member has started on an older copy of its disk
 }
@@ -53,13 +57,14 @@ func (s stream) String() string { return fmt.Sprintf("%s-%d", s.log, s.partition
 // history is the one true content of a partition in one era. The first member that shows an offset
 // adds it. All others must agree, for ever.
 type history struct {
-	records   []fact            // by offset
-	places    map[*batch]uint64 // the offset of its first record
-	sequences map[uint64]uint32 // the next one of each producer
-	leaders   map[uint64]string // by epoch
-	epoch     uint64            // the highest in which a member has shown new records
-	start     uint64            // the highest that a member has shown
-	trimmed   uint64            // the highest start that a trim has returned
+	records   []fact                    // by offset
+	places    map[*batch]uint64         // the offset of its first record
+	sequences map[entry.Producer]uint32 // the next one of each id and epoch
+	outcomes  map[uint64]bool           // by the number in a marker: whether it commits
+	leaders   map[uint64]string         // by epoch
+	epoch     uint64                    // the highest in which a member has shown new records
+	start     uint64                    // the highest that a member has shown
+	trimmed   uint64                    // the highest start that a trim has returned
 }
 
 func (h *history) end() uint64 { return uint64(len(h.records)) }
@@ -70,6 +75,8 @@ type fact struct {
 	index int
 	term  uint64
 	time  int64
+
+	transaction uint64 // the number in its entry, or 0
 }
 
 func (f fact) record() *pb.Record { return f.batch.records[f.index] }
@@ -209,21 +216,30 @@ func (v *view) read(from, end uint64) bool {
 		}
 	}
 	if err != nil {
-		_, closed := v.Bounds()
-		s.check(closed != nil || v.process.doomed || v.process.disk.Killed(), "read fails: %v from offset %d: %v", v, from, err)
+		v.excuse(from, err)
 		return false
 	}
 	s.check(cursor.Offset() >= end, "read ends early: %v at offset %d, want %d", v, cursor.Offset(), end)
 	return true
 }
 
+// excuse checks that a read had a cause to fail.
+func (v *view) excuse(from uint64, err error) {
+	_, closed := v.Bounds()
+	v.process.sim.check(closed != nil || v.process.doomed || v.process.disk.Killed(), "read fails: %v from offset %d: %v", v, from, err)
+}
+
 func (v *view) checkEntry(e entry.Entry, from uint64) {
+	if e.Kind == entry.KindMarker {
+		v.checkMarker(e)
+		return
+	}
 	s := v.process.sim
 	for r, err := range entry.RecordsFrom(e, from) {
 		s.check(err == nil, "read fails: %v at offset %d: %v", v, from, err)
 		v.checkCompacted(from, r.Offset)
 		from = r.Offset + 1
-		got := fact{s.batchOf(r), int(r.Offset - e.Base), e.Term, e.Time}
+		got := fact{s.batchOf(r), int(r.Offset - e.Base), e.Term, e.Time, e.Transaction}
 		if r.Offset == v.end() {
 			v.add(got)
 		}
@@ -247,8 +263,11 @@ func (v *view) checkCompacted(from, end uint64) {
 	s := v.process.sim
 	for offset := from; offset < end; offset++ {
 		s.check(s.plan.compacts && offset < v.end(), "lost records: %v has none at offset %d", v, offset)
+		if v.mayDrop(v.records[offset]) {
+			continue
+		}
 		key := v.records[offset].record().Key
-		replaced := slices.ContainsFunc(v.records[offset+1:], func(f fact) bool { return bytes.Equal(f.record().Key, key) })
+		replaced := slices.ContainsFunc(v.records[offset+1:], func(f fact) bool { return v.isCommitted(f) && bytes.Equal(f.record().Key, key) })
 		replaced = replaced || v.thinnedByForce(offset)
 		s.check(replaced, "lost records: compaction of %v has removed offset %d, the last of its key", v, offset)
 		s.counts["compacted records"]++
@@ -259,9 +278,14 @@ func (v *view) checkCompacted(from, end uint64) {
 func (v *view) add(f fact) {
 	s, b, offset := v.process.sim, f.batch, v.end()
 	v.records = append(v.records, f)
-	if f.index > 0 {
+	if f.isMarker() {
+		v.addMarker(f)
+	}
+	if f.isMarker() || f.index > 0 {
 		return
 	}
+	_, ended := v.outcomes[f.transaction]
+	s.check(!ended, "hanging transaction: %v has batch %d at offset %d, after its marker", v, b.number, offset)
 	first, twice := v.places[b]
 	s.check(!twice, "duplicate: %v has batch %d at offsets %d and %d", v, b.number, first, offset)
 	s.check(b.stream == v.stream, "unknown record: %v has batch %d of %v", v, b.number, b.stream)
@@ -269,8 +293,9 @@ func (v *view) add(f fact) {
 	v.places[b] = offset
 	v.checkRefused(b)
 	if p := b.Producer; p.ID != 0 {
-		s.check(p.Sequence == v.sequences[p.ID], "out of order: %v has sequence %d at offset %d, want %d", v, p.Sequence, offset, v.sequences[p.ID])
-		v.sequences[p.ID] += uint32(len(b.records))
+		key := entry.Producer{ID: p.ID, Epoch: p.Epoch}
+		s.check(p.Sequence == v.sequences[key], "out of order: %v has sequence %d at offset %d, want %d", v, p.Sequence, offset, v.sequences[key])
+		v.sequences[key] += uint32(len(b.records))
 	}
 }
 

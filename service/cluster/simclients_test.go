@@ -28,6 +28,8 @@ type batch struct {
 	packed   entry.Batch
 	attempts []*attempt
 	acked    bool
+
+	transaction *transaction // or nil
 }
 
 func (s *sim) newBatch(id stream, c engine.Conditions) *batch {
@@ -48,6 +50,10 @@ func (s *sim) pack(b *batch) {
 }
 
 func (s *sim) startClients() {
+	if s.plan.transactors > 0 {
+		s.startTransactors()
+		return
+	}
 	for range s.plan.producers {
 		s.spawn(produce)
 	}
@@ -105,7 +111,7 @@ func (a *actor) send(v *view, b *batch) *attempt {
 	b.attempts = append(b.attempts, t)
 	a.logf("%v gets batch %d with %d records, %+v", v, b.number, len(b.records), b.Producer)
 	err := a.call(v.process, patience, func(ctx context.Context) (err error) {
-		if t.ticket, err = v.Append(b.packed, b.Conditions); err == nil && v.process.alone {
+		if t.ticket, err = v.append(ctx, b); err == nil && v.process.alone {
 			t.ticket.Wait(ctx) // or a compaction might commit the batch, before anyone has read it
 			a.post(v.process, "step", v.process.step)
 		}

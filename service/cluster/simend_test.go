@@ -32,6 +32,10 @@ func (a *actor) finish() {
 		a.compareEntries(v, first[v.stream])
 	}
 	a.checkEras()
+	if a.plan.transactors > 0 {
+		a.checkTransactions()
+		a.restore()
+	}
 	if a.plan.shifts && !a.ledger.forced {
 		a.auditEnd()
 	}
@@ -65,6 +69,9 @@ func (s *sim) converged() error {
 			return fmt.Errorf("%v has the group at offset %d, want %d", p, committedOffset(p.engine), p.era().committed)
 		}
 		if err := s.checkAddresses(p); err != nil {
+			return err
+		}
+		if err := p.checkSettled(); err != nil {
 			return err
 		}
 		for _, g := range s.ledger.groups {

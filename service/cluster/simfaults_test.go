@@ -55,6 +55,11 @@ type simPlan struct {
 	groups          int    // consumer groups with all kinds of changes
 	width           uint32 // the partitions that the other logs get in the end; 0 means one
 	fileless        bool   // all first replicas begin without files
+
+	transactors   int // transactional ids; if there are any, the run has other clients
+	abortsOften   bool
+	backups       bool
+	tombstoneLife uint64 // in milliseconds; 0 means the default
 }
 
 var simFaults = map[string]func(*actor){

@@ -52,6 +52,7 @@ var simFeatures = []feature{
 	{"slow", 2, planSlow, catchUpSlowly, []string{"slow catch-ups"}},
 	{"spread", 2, planSpread, movePartitions, []string{"changes that keep the racks", "rebalances", "members removed"}},
 	{"relief", 1, planRelief, relieve, []string{"full members relieved"}},
+	{"transactions", 0, planTransactions, nil, []string{"classic commits", "commits of KIP-890", "aborts"}},
 }
 
 // featureOf returns the feature of a seed, or one without a name. Any 100 seeds in a row have each

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
@@ -61,7 +62,9 @@ func (e *era) String() string { return fmt.Sprintf("era %d by member %d", e.inca
 
 func (e *era) history(id stream) *history {
 	if e.histories[id] == nil {
-		e.histories[id] = &history{places: map[*batch]uint64{}, sequences: map[uint64]uint32{}, leaders: map[uint64]string{}}
+		e.histories[id] = &history{
+			places: map[*batch]uint64{}, sequences: map[entry.Producer]uint32{}, outcomes: map[uint64]bool{}, leaders: map[uint64]string{},
+		}
 	}
 	return e.histories[id]
 }
@@ -256,6 +259,9 @@ func (s *sim) checkDiverged(m move) {
 		replaced := func(later fact) bool { return s.plan.compacts && bytes.Equal(later.record().Key, f.record().Key) }
 		keptBy := func(e *era) bool {
 			return e != nil && offset < e.history(m.stream).end() && e.history(m.stream).records[offset] == f
+		}
+		if f.isMarker() || s.plan.compacts && !m.isCommitted(f) {
+			continue
 		}
 		if keptBy(m.to) || keptBy(m.emptiedFor) || slices.ContainsFunc(m.records[offset+1:], replaced) {
 			continue

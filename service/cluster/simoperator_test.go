@@ -95,6 +95,7 @@ func (a *actor) beginMainLog(factor int) {
 
 func (a *actor) mainConfig(factor int) *pb.LogConfig {
 	config := &pb.LogConfig{Partitions: a.plan.partitions, SegmentBytes: max(a.plan.segmentBytes, wal.MinSegmentSize), Compact: a.plan.compacts}
+	config.DeleteRetentionMs = a.plan.tombstoneLife
 	if a.plan.retains {
 		config.Delete, config.RetentionBytes = true, 10_000
 	}

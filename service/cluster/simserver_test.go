@@ -134,6 +134,9 @@ func (p *process) options() engine.Options {
 	if p.codec != nil {
 		options.Codec = p.codec()
 	}
+	if s.plan.backups {
+		options.BackupPieceSize = oneOf(s, 10, 40, 1000) * s.plan.padding
+	}
 	if s.plan.copying {
 		options.Disk.Logs = vfstest.Copying(options.Disk.Logs)
 	}

@@ -14,6 +14,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -101,6 +102,9 @@ func (w seatWatcher) Handle(ctx context.Context, r slog.Record) error {
 		ids := func(key string) []uint64 { return values[key].Any().([]uint64) }
 		seats := &pb.Seats{Index: values["index"].Uint64(), Voters: ids("voters"), Learners: ids("learners"), Outgoing: ids("outgoing")}
 		w.p.sim.post(w.p, "seats", func() { w.p.noteChange(values["group"].Uint64(), seats) })
+	}
+	if strings.HasPrefix(r.Message, "a transaction has exceeded its timeout") {
+		w.p.sim.post(w.p, "timeout", func() { w.p.sim.counts["timeouts"]++ })
 	}
 	return w.Handler.Handle(ctx, r)
 }
