@@ -50,6 +50,7 @@
 //     cluster has both.
 //   - Clocks that jump or drift.
 //   - Compaction and TLS.
+//   - Transactions outside the rows 24 and upgrade, and with other clients than franz-go.
 //   - Damage in the meta log, or on a majority of one partition.
 //   - Network faults that last longer than 60 s, or that separate clients from members.
 //   - Separate machines. All members share the processors and one disk, so the times are those of
@@ -59,8 +60,8 @@
 //
 //	main.go     the flags, and the namespaces of a row
 //	rows.go     the table, and the rows about processes and networks; rowsdisk.go, rowsmembers.go,
-//	            rowslogs.go, rowsgroups.go, rowslinks.go, rowsroom.go, rowsplacement.go and rowsoperator.go
-//	            have the others
+//	            rowslogs.go, rowsgroups.go, rowslinks.go, rowsroom.go, rowsplacement.go, rowsoperator.go and
+//	            rowstransactions.go have the others
 //	rig.go      what all rows share: bars, waiting, and the command
 //	member.go   starts and stops the servers
 //	network.go  cuts links; disk.go slows, fails and damages disks

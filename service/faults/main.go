@@ -71,7 +71,7 @@ func (p plan) chosen() (names []string, err error) {
 		return nil, fmt.Errorf("-partitions is %d, want 0 or more", p.partitions)
 	}
 	if p.rows == "all" {
-		names = strings.Fields("1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 control")
+		names = strings.Fields("1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 control")
 		if p.old != "" {
 			names = append(names, "upgrade")
 		}
@@ -82,7 +82,7 @@ func (p plan) chosen() (names []string, err error) {
 		return nil, fmt.Errorf("the row upgrade needs -old, the program of an earlier release: %w", err)
 	}
 	if slices.ContainsFunc(names, func(name string) bool { return rows[name].run == nil }) {
-		return nil, fmt.Errorf("-row is %q, want numbers from 1 to 23, upgrade, control, or all; or use -smoke", p.rows)
+		return nil, fmt.Errorf("-row is %q, want numbers from 1 to 24, upgrade, control, or all; or use -smoke", p.rows)
 	}
 	return names, nil
 }

@@ -182,27 +182,30 @@ func (r *rig) checkProtocol(c *client.Client, t *team) {
 
 // refusesConsumerProtocol asks an upgraded coordinator to take a consumer, while another member is older.
 func (r *rig) refusesConsumerProtocol(coordinator *member) {
-	k, err := kgo.NewClient(kgo.SeedBrokers(coordinator.ip + ":" + kafkaPort))
-	r.must(err)
-	defer k.Close()
 	join := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	join.Group = consumerProtocol
 	join.MemberID = "early"
 	join.RebalanceTimeoutMillis = 1000
 	join.SubscribedTopicNames = []string{logName}
 	join.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-	var answer error
+	answer := r.askCoordinator(coordinator, join, func(resp kmsg.Response) int16 { return resp.(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode })
+	r.bar(answer == kerr.UnsupportedVersion, "%s refuses the consumer protocol beside an older member: %v", coordinator.name, answer)
+}
+
+// askCoordinator repeats a request until its answer is final, and returns the error in that.
+func (r *rig) askCoordinator(coordinator *member, req kmsg.Request, codeOf func(kmsg.Response) int16) (answer error) {
+	k, err := kgo.NewClient(kgo.SeedBrokers(coordinator.ip + ":" + kafkaPort))
+	r.must(err)
+	defer k.Close()
 	r.await("an answer of the coordinator "+coordinator.name, func() bool {
-		resp, err := ask(func(ctx context.Context) (*kmsg.ConsumerGroupHeartbeatResponse, error) {
-			return join.RequestWith(ctx, k.SeedBrokers()[0])
-		})
+		resp, err := ask(func(ctx context.Context) (kmsg.Response, error) { return k.SeedBrokers()[0].Request(ctx, req) })
 		if err != nil {
 			return false
 		}
-		answer = kerr.ErrorForCode(resp.ErrorCode)
+		answer = kerr.ErrorForCode(codeOf(resp))
 		return !kerr.IsRetriable(answer)
 	})
-	r.bar(answer == kerr.UnsupportedVersion, "%s refuses the consumer protocol beside an older member: %v", coordinator.name, answer)
+	return answer
 }
 
 // servesConsumerProtocol waits until a consumer with that protocol has read and committed records of the load.

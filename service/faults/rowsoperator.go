@@ -180,7 +180,7 @@ func replacements(r *rig) {
 
 // upgrades starts a cluster on an earlier release. The first two members lead when their turn
 // comes; one stops as planned, and the other is killed. After each upgrade, each member leads once.
-// Kafka's consumer protocol must be refused until the last member is upgraded, and work from then on.
+// Kafka's consumer protocol and its transactions must be refused until the last member is upgraded, and work from then on.
 // In the end the leaders must spread, and a log from the earlier release moves.
 func upgrades(r *rig) {
 	r.crowd = 16
@@ -216,11 +216,13 @@ func upgrades(r *rig) {
 			r.settle()
 			if next == m && i < len(r.members)-1 {
 				r.refusesConsumerProtocol(m)
+				r.refusesTransactions(m)
 			}
 			r.hold(r.between(0.5, 1))
 		}
 	}
 	r.servesConsumerProtocol()
+	r.servesTransactions()
 	r.kill(r.members...)
 	r.start(r.members...)
 	r.awaitEven("after the upgrade")

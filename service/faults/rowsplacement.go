@@ -23,10 +23,12 @@ func (r *rig) widen(n int) {
 }
 
 // holders returns the members that have each partition of the log of -partitions.
-func (r *rig) holders() (all [][]*member) {
+func (r *rig) holders() [][]*member { return r.holdersOf(wideName) }
+
+func (r *rig) holdersOf(log string) (all [][]*member) {
 	var logs []*client.LogInfo
 	r.await("the list of logs", func() bool {
-		logs, _ = ask(func(ctx context.Context) ([]*client.LogInfo, error) { return r.up()[0].client.ListLogs(ctx, wideName) })
+		logs, _ = ask(func(ctx context.Context) ([]*client.LogInfo, error) { return r.up()[0].client.ListLogs(ctx, log) })
 		return len(logs) == 1
 	})
 	for _, p := range logs[0].Partitions {
