@@ -151,7 +151,7 @@ type restoredPartition struct {
 	stream
 	*history // of the cluster
 
-	start, next uint64   // next follows the last batch, also an aborted one
+	start, next uint64   // next follows the last record, also an aborted one
 	offsets     []uint64 // of the committed records
 }
 
@@ -180,13 +180,13 @@ func (a *actor) readRestored(e *engine.Engine, id stream) restoredPartition {
 			if r.outcomes[batch.Transaction] {
 				a.counts["commits undone by a restore"]++
 			}
-		default:
-			r.next = batch.Next()
+		default: // a compacted batch may cover later offsets than its records
 			for record, err := range entry.RecordsFrom(batch, cursor.Offset()) {
 				a.must(err)
 				isSame := record.Offset < r.end() && bytes.Equal(record.Value, r.records[record.Offset].record().Value)
 				a.check(isSame, "two values: the restored %v has %.20q at offset %d", id, record.Value, record.Offset)
 				r.offsets = append(r.offsets, record.Offset)
+				r.next = record.Offset + 1
 			}
 		}
 		cursor.Advance(batch.Next())
