@@ -124,6 +124,7 @@ func (s *sim) heal() {
 	for _, server := range s.servers {
 		server.slowUntil = 0
 		server.lagsUntil = 0
+		server.staleUntil = 0
 		if p := server.process; p != nil {
 			p.disk.KillAt(-1)
 			p.disk.Heal()

@@ -20,10 +20,11 @@ func lag(a *actor) {
 
 // unlessLagging returns a packet without the entries and snapshots that the process misses.
 func (p *process) unlessLagging(packet engine.Packet) engine.Packet {
-	if p.sim.now() < p.lagsUntil {
+	lags, isStale := p.sim.now() < p.lagsUntil, p.sim.now() < p.staleUntil
+	if lags || isStale {
 		packet.Messages = slices.DeleteFunc(slices.Clone(packet.Messages), func(m engine.Message) bool {
 			brings := m.GetType() == raftpb.MsgApp && len(m.GetEntries()) > 0 || m.GetType() == raftpb.MsgSnap
-			return brings && (m.Group != 0 || p.metaLags)
+			return brings && (lags && (m.Group != 0 || p.metaLags) || isStale && m.Group == 0)
 		})
 	}
 	return packet

@@ -88,6 +88,17 @@ func (s *sim) noteEnd(t *transaction, end engine.TransactionEnd, err error) {
 	}
 }
 
+// noteLine takes a line of an engine's log about a transaction. Only a forced promotion may lose a marker.
+func (p *process) noteLine(text string) {
+	s := p.sim
+	if strings.Contains(text, "exceeded its timeout") {
+		s.counts["timeouts"]++
+	} else if strings.Contains(text, "lost its marker") {
+		s.check(s.wasForced(), "lost marker: %v says: %s", p, text)
+		s.counts["orphans ended"]++
+	}
+}
+
 // checkMarker is checkEntry for a marker.
 func (v *view) checkMarker(e entry.Entry) {
 	s, got := v.process.sim, fact{batch: abortMarker, term: e.Term, time: e.Time, transaction: e.Transaction}

@@ -46,9 +46,10 @@ type simServer struct {
 	slowUntil  time.Duration
 	slowSync   time.Duration
 	lagsUntil  time.Duration
-	metaLags   bool // the lag includes the meta log
-	listed     bool // the operator has seen it as a voter in the roster
-	unwanted   bool // the operator has tried to drain, demote or remove it
+	metaLags   bool          // the lag includes the meta log
+	staleUntil time.Duration // only its meta log lags
+	listed     bool          // the operator has seen it as a voter in the roster
+	unwanted   bool          // the operator has tried to drain, demote or remove it
 
 	limit           atomic.Int64 // of its disk, in bytes; 0 means none
 	nextDescriptors int          // the limit of its next process; 0 means none

@@ -30,7 +30,7 @@ var transactionKinds = []string{
 	"markers repeated", "markers with children", "offsets of transactions read", "aborted batches skipped", "readers held back",
 	"aborted records compacted", "markers compacted", "trims", "snapshots of a partition", "snapshots of the meta log",
 	"power losses of all", "kills", "splits", "lags", "replicas removed", "damage found", "servers that became a cluster",
-	"forced promotions", "producers fenced by force",
+	"batches refused by a stale leader", "forced promotions", "orphans ended", "producers fenced by force",
 	"restores", "restores to a time", "transactions restored", "commits undone by a restore", "short partitions",
 }
 
@@ -76,6 +76,9 @@ func planTransactions(s *sim) {
 	case n < 120: // members join a cluster that has transactions
 		p.bornPlaced, p.inPlace, p.think = false, s.oneIn(2), 300*ms
 		p.compacts = p.compacts && !p.inPlace // a single server would wait for a timer under a mutex, which stops the clock
+	case n < 132:
+		p.transactors, p.think, s.lull = 1, 500*ms, time.Hour
+		s.feature.scene = writeAtStaleLeader
 	}
 }
 
@@ -126,10 +129,21 @@ type sequenceKey struct {
 	stream
 }
 
+func (id *transactionalID) newProducer(s *sim) *transactor {
+	p := &transactor{of: id, raisesEpoch: s.oneIn(2), timeout: s.about(time.Second / 2), sequences: map[sequenceKey]uint32{}}
+	p.Name = id.name
+	return p
+}
+
+func (p *transactor) begin(s *sim) *transaction {
+	t := &transaction{number: len(s.ledger.transactions) + 1, of: p.of}
+	s.ledger.transactions = append(s.ledger.transactions, t)
+	return t
+}
+
 func (id *transactionalID) run(a *actor) {
 	for !a.calm {
-		p := &transactor{of: id, raisesEpoch: a.oneIn(2), timeout: a.about(time.Second / 2), sequences: map[sequenceKey]uint32{}}
-		p.Name = id.name
+		p := id.newProducer(a.sim)
 		if p.init(a) != nil {
 			continue
 		}
@@ -145,8 +159,7 @@ func (id *transactionalID) run(a *actor) {
 
 // transact runs one transaction, and reports whether the producer goes on.
 func (p *transactor) transact(a *actor) bool {
-	t := &transaction{number: len(a.ledger.transactions) + 1, of: p.of}
-	a.ledger.transactions = append(a.ledger.transactions, t)
+	t := p.begin(a.sim)
 	err := p.write(a, t)
 	switch n := a.IntN(20); {
 	case n == 0: // it crashes
@@ -186,12 +199,21 @@ func (p *transactor) write(a *actor, t *transaction) error {
 	if !t.hasOffsets && a.oneIn(4) {
 		return p.addOffsets(a, t)
 	}
-	id, as := a.anyStream(), p.TransactionProducer
-	key := sequenceKey{as, id}
-	b := a.newBatch(id, engine.Conditions{Producer: entry.Producer{ID: as.ID, Epoch: as.Epoch, Sequence: p.sequences[key]}})
+	return p.produce(a, p.newBatch(a.sim, t, a.anyStream()))
+}
+
+func (p *transactor) newBatch(s *sim, t *transaction, id stream) *batch {
+	key := sequenceKey{p.TransactionProducer, id}
+	b := s.newBatch(id, engine.Conditions{Producer: entry.Producer{ID: p.ID, Epoch: p.Epoch, Sequence: p.sequences[key]}})
 	b.transaction, b.packed.Transactional = t, true
 	t.batches = append(t.batches, b)
 	p.sequences[key] += uint32(len(b.records))
+	return b
+}
+
+// produce adds the partition of a batch to its transaction, and appends the batch.
+func (p *transactor) produce(a *actor, b *batch) error {
+	id, as := b.stream, p.TransactionProducer
 	if !p.raisesEpoch {
 		err := p.request(a, true, func(a *actor) error {
 			return p.ask(a, "add", func(ctx context.Context, e *engine.Engine) error {
@@ -378,6 +400,45 @@ func isFinal(err error) bool {
 	refusal := engine.TransactionRefusalOf(err)
 	return refusal != engine.TransactionEnding && refusal != engine.TransactionBehind &&
 		(refusal != 0 || reason.Of(err) == reason.Fenced || reason.Of(err) == reason.SequenceGap)
+}
+
+// writeAtStaleLeader aborts a transaction while one member gets no commands. The producer goes on with
+// its batches. That member may lead their partition, or take it over after the marker.
+func writeAtStaleLeader(a *actor) {
+	p, id := (&transactionalID{name: "stale"}).newProducer(a.sim), a.anyStream()
+	p.timeout = 3 * time.Second
+	if p.init(a) != nil {
+		return
+	}
+	t, as := p.begin(a.sim), p.TransactionProducer
+	if p.produce(a, p.newBatch(a.sim, t, id)) != nil {
+		return
+	}
+	stale, b := a.anyProcess(), p.newBatch(a.sim, t, id)
+	for stale == a.coordinator() && len(a.up()) > 1 {
+		stale = a.anyProcess()
+	}
+	stale.staleUntil = a.now() + 3*time.Second
+	a.spawn(func(a *actor) {
+		p.end(a, t, false)
+		if v := a.leaderOf(id); v != nil && v.process != stale && !a.calm {
+			a.stopGently(v.process)
+		}
+	})
+	for pause := a.plan.syncTime; pause < time.Second; pause *= 2 {
+		a.sleep(a.about(pause))
+		v := a.leaderOf(id)
+		if v == nil {
+			continue
+		}
+		sent := a.send(v, b)
+		if sent.err == nil && p.TransactionProducer == as {
+			b = p.newBatch(a.sim, t, id)
+		} else if v.process == stale && sent.err != nil {
+			a.note("batches refused by a stale leader", v, sent.err)
+			return
+		}
+	}
 }
 
 func abortAsOperator(a *actor) {

@@ -103,8 +103,8 @@ func (w seatWatcher) Handle(ctx context.Context, r slog.Record) error {
 		seats := &pb.Seats{Index: values["index"].Uint64(), Voters: ids("voters"), Learners: ids("learners"), Outgoing: ids("outgoing")}
 		w.p.sim.post(w.p, "seats", func() { w.p.noteChange(values["group"].Uint64(), seats) })
 	}
-	if strings.HasPrefix(r.Message, "a transaction has exceeded its timeout") {
-		w.p.sim.post(w.p, "timeout", func() { w.p.sim.counts["timeouts"]++ })
+	if strings.HasPrefix(r.Message, "a transaction ha") {
+		w.p.sim.post(w.p, "transaction", func() { w.p.noteLine(r.Message) })
 	}
 	return w.Handler.Handle(ctx, r)
 }
