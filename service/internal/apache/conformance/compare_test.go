@@ -312,7 +312,7 @@ func parseBatches(rest []byte) []batch {
 		parsed := batch{b.FirstOffset, b.MaxTimestamp, b.ProducerID, b.PartitionLeaderEpoch, b.LastOffsetDelta, b.FirstSequence, b.NumRecords,
 			b.Attributes, b.ProducerEpoch, b.Magic == 2 && uint32(b.CRC) == crc32.Checksum(rest[21:12+b.Length], castagnoli), nil}
 		plain, _ := decompressor.Decompress(b.Records, kgo.CompressionCodecType(b.Attributes&7))
-		for r := new(kmsg.Record); r.ReadFrom(plain) == nil && int(r.Length) < len(plain); r = new(kmsg.Record) {
+		for r := new(kmsg.Record); r.ReadFrom(plain) == nil && r.Length >= 0 && int(r.Length) < len(plain); r = new(kmsg.Record) {
 			at := b.FirstTimestamp + r.TimestampDelta64
 			if b.Attributes&appendTime != 0 {
 				at = b.MaxTimestamp

@@ -219,6 +219,8 @@ func (e *episode) epoch() int32 { return mostly(e, pick[int32](e, -1, 0), 1, -2)
 type session struct {
 	version int16
 	epoch   int32 // of the next request; 0 without a session
+	turned  bool  // its first answer had batches
+	tight   bool  // one of its requests had a limit below the size of a batch
 }
 
 func (e *episode) fetch(v int16) {
@@ -232,7 +234,12 @@ func (e *episode) fetch(v int16) {
 		}
 	}
 	// A server may end an answer early. But with no room, it must have exactly one batch.
-	limit := func() int32 { return mostly[int32](e, 1<<20, 0, 1) }
+	tight := false
+	limit := func() int32 {
+		size := mostly[int32](e, 1<<20, 0, 1)
+		tight = tight || size <= 1
+		return size
+	}
 	req.Version, req.MaxBytes, req.MinBytes, req.MaxWaitMillis, req.IsolationLevel = v, limit(), e.Int32N(2), mostly[int32](e, 0, 1, -1), int8(e.IntN(2))
 	req.Topics = some(e, func() kmsg.FetchRequestTopic {
 		topic := e.topic()
@@ -247,13 +254,24 @@ func (e *episode) fetch(v int16) {
 		s := selections[selection](e)()
 		req.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: s.Topic, TopicID: e.id(s.Topic), Partitions: s.Partitions}}
 	}
+	if req.SessionEpoch > 0 && e.session.turned && (tight || e.session.tight) {
+		e.trait("turned")
+	}
 	e.recall()
 	switch resp := e.finish(e.begin("fetch", req)).(*kmsg.FetchResponse); {
+	case resp.SessionID != 0 && req.SessionEpoch == 0:
+		e.session = session{v, 1, hasBatches(resp), tight}
 	case resp.SessionID != 0:
-		e.session = session{v, req.SessionEpoch + 1}
+		e.session = session{v, req.SessionEpoch + 1, e.session.turned, tight || e.session.tight}
 	case resp.ErrorCode == 0 && req.SessionID == 1 && v >= 7:
 		e.session = session{}
 	}
+}
+
+func hasBatches(resp *kmsg.FetchResponse) bool {
+	return slices.ContainsFunc(resp.Topics, func(t kmsg.FetchResponseTopic) bool {
+		return slices.ContainsFunc(t.Partitions, func(p kmsg.FetchResponseTopicPartition) bool { return len(p.RecordBatches) > 0 })
+	})
 }
 
 func (e *episode) listOffsets(v int16) {
