@@ -57,6 +57,15 @@ func (s *side) translate(req kmsg.Request) kmsg.Request {
 			f.SetString(cmp.Or(s.ids[f.String()], f.String()))
 		case name == "SessionID" && f.Int() == 1:
 			f.SetInt(int64(s.session))
+		case !s.mapsProducers:
+		case name == "ProducerID":
+			f.SetInt(s.ownProducer(f.Int()))
+		case name == "ProducerIDFilters":
+			for i := range f.Len() {
+				f.Index(i).SetInt(s.ownProducer(f.Index(i).Int()))
+			}
+		case name == "Records":
+			f.SetBytes(withProducers(f.Bytes(), s.ownProducer))
 		}
 	})
 	return own
@@ -74,11 +83,26 @@ func onTheWire(req kmsg.Request) kmsg.Request {
 
 var foreign = regexp.MustCompile(`^(\w*e\d+s\d+-|__|default$|` + markerName + `$)`)
 
+// unsorted matches the APIs that list the indexes of partitions in any order.
+var unsorted = regexp.MustCompile(`^(ConsumerGroup|DescribeTransactions)`)
+
 // normalize replaces the values in an answer that two servers cannot agree on. It also drops the
 // topics, groups and users of other scenes.
 func (s *side) normalize(resp kmsg.Response) {
+	s.noteProducer(resp)
+	dropIdleAborts(resp)
+	if list, ok := resp.(*kmsg.ListTransactionsResponse); ok {
+		list.TransactionStates = slices.DeleteFunc(list.TransactionStates, func(t kmsg.ListTransactionsResponseTransactionState) bool {
+			return !strings.HasPrefix(t.TransactionalID, s.prefix)
+		})
+		slices.Sort(list.UnknownStateFilters)
+	}
 	walk(reflect.ValueOf(resp), func(name string, f, parent reflect.Value) {
 		switch name {
+		case "ProducerID":
+			f.SetInt(s.producerAlias(f.Int()))
+		case "RecordBatches":
+			f.SetBytes(withProducers(f.Bytes(), s.producerAlias))
 		case "Topics", "Groups", "Results":
 			kept := 0
 			for i := range f.Len() {
@@ -99,7 +123,7 @@ func (s *side) normalize(resp kmsg.Response) {
 				f.SetString(s.alias("member", f.String()))
 			}
 		case "Partitions":
-			if indexes, ok := f.Interface().([]int32); ok && strings.HasPrefix(kmsg.NameForKey(resp.Key()), "ConsumerGroup") {
+			if indexes, ok := f.Interface().([]int32); ok && unsorted.MatchString(kmsg.NameForKey(resp.Key())) {
 				slices.Sort(indexes)
 			}
 		case "MemberAssignment":
@@ -362,11 +386,13 @@ func (d difference) changesState(req kmsg.Request) bool {
 	name := kmsg.NameForKey(req.Key())
 	if dry := reflect.ValueOf(req).Elem().FieldByName("ValidateOnly"); dry.IsValid() && dry.Bool() || readOnly.MatchString(name) {
 		return false
+	} else if start, ok := req.(*kmsg.InitProducerIDRequest); ok && start.TransactionalID == nil {
+		return false
 	}
 	return outcome.MatchString(d.kafka) || outcome.MatchString(d.ours) || name == "Fetch" && d.path == ".SessionID"
 }
 
 var (
-	readOnly = regexp.MustCompile(`^(Metadata|ConsumerGroupDescribe|Describe|List|Find|Api|SASL|Init|Elect|Heartbeat|OffsetFetch|OffsetFor)`)
+	readOnly = regexp.MustCompile(`^(Metadata|ConsumerGroupDescribe|Describe|List|Find|Api|SASL|Elect|Heartbeat|OffsetFetch|OffsetFor)`)
 	outcome  = regexp.MustCompile(`NONE|MEMBER_ID_REQUIRED|^closed`)
 )

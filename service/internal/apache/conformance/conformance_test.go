@@ -18,6 +18,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -42,9 +43,11 @@ func setting(name string, standard int) int {
 }
 
 const (
-	episodeLength = 400  // requests
-	lanes         = 8    // episodes at a time
-	firstModern   = 1000 // the episodes from this number on are about modern groups
+	episodeLength      = 400  // requests
+	lanes              = 8    // episodes at a time
+	firstModern        = 1000 // the episodes from this number on are about modern groups
+	firstTransactional = 2000 // and from this one on, about transactions
+	firstWorn          = 3000 // these begin with a producer that runs out of epochs, which takes 32,767 requests
 )
 
 // generator sends a request of its API in the version v, and any others that must go with it.
@@ -62,6 +65,7 @@ type run struct {
 	versions        map[kmsg.Key]kmsg.ApiVersionsResponseApiKey // as Tidemark lists them
 	deck            []kmsg.Key                                  // each API as often as its weight
 	modernDeck      []kmsg.Key
+	transactionDeck []kmsg.Key
 
 	mu       sync.Mutex
 	requests int
@@ -73,10 +77,11 @@ func TestAnswersEqualKafkas(t *testing.T) {
 	r.marker = newMarker(t, r.kafka.plain)
 	for _, api := range ask[*kmsg.ApiVersionsResponse](t, dial(t, r.tidemark.plain), &kmsg.ApiVersionsRequest{}).ApiKeys {
 		key := kmsg.Key(api.ApiKey)
-		require.NotZero(t, generators[key].weight+modernGenerators[key].weight, "%s has no generator", key.Name())
+		require.NotZero(t, generators[key].weight+modernGenerators[key].weight+transactionGenerators[key].weight, "%s has no generator", key.Name())
 		r.versions[key] = api
 		r.deck = append(r.deck, slices.Repeat([]kmsg.Key{key}, generators[key].weight)...)
 		r.modernDeck = append(r.modernDeck, slices.Repeat([]kmsg.Key{key}, modernGenerators[key].weight)...)
+		r.transactionDeck = append(r.transactionDeck, slices.Repeat([]kmsg.Key{key}, transactionGenerators[key].weight)...)
 	}
 	if only >= 0 {
 		r.play(t, only)
@@ -90,11 +95,18 @@ func TestAnswersEqualKafkas(t *testing.T) {
 			return nil
 		})
 	}
+	worn := scale.Pick(t, 0, 0, 0, len(wearings))
+	for n := range worn { // they take longest
+		start(firstWorn + n)
+	}
 	for n := range scale.Pick(t, 16, 16, 16, 100_000/episodeLength) {
 		start(n)
 	}
 	for n := range scale.Pick(t, 8, 8, 8, 24_000/episodeLength) {
 		start(firstModern + n)
+	}
+	for n := range scale.Pick(t, 12, 12, 12, 130_000/episodeLength) {
+		start(firstTransactional + n)
 	}
 	episodes.Wait()
 
@@ -108,6 +120,9 @@ func TestAnswersEqualKafkas(t *testing.T) {
 			t.Errorf("%s has never succeeded", key.Name())
 		}
 	}
+	if r.seen[wornOut] != worn {
+		t.Errorf("%d producers have run out of epochs, want %d", r.seen[wornOut], worn)
+	}
 	for _, a := range accepted {
 		t.Logf("%6d accepted: %s", r.seen[a.pattern], a.why)
 		if r.seen[a.pattern] == 0 && scale.Of(t) == scale.Long {
@@ -119,6 +134,12 @@ func TestAnswersEqualKafkas(t *testing.T) {
 	for _, key := range slices.Sorted(maps.Keys(modernGenerators)) {
 		if n := r.seen[modernRequest+key.Name()]; n > 0 {
 			t.Logf("%6d %s, %d succeeded", n, key.Name(), r.seen[modernSuccess+key.Name()])
+		}
+	}
+	t.Logf("%d were in episodes about transactions, and %d of those succeeded", r.seen[transactionRequest], r.seen[transactionSuccess])
+	for _, key := range slices.Sorted(maps.Keys(r.versions)) {
+		if n := r.seen[transactionRequest+key.Name()]; n > 0 {
+			t.Logf("%6d %s, %d succeeded", n, key.Name(), r.seen[transactionSuccess+key.Name()])
 		}
 	}
 }
@@ -158,7 +179,10 @@ type scene struct {
 	session   session
 	joins     map[string]*kmsg.JoinGroupRequest // the last one of each member
 	groups    map[string]*kmsg.JoinGroupResponse
-	modern    *modernScene // nil in the other episodes
+
+	// Each of these is nil in the other episodes.
+	modern       *modernScene
+	transactions *transactionScene
 }
 
 // diverged is the panic that ends a scene.
@@ -188,7 +212,10 @@ func (e *episode) playScene(prefix string) {
 		e.sides[1].clean()
 	}()
 	e.calm = true
-	if e.number >= firstModern {
+	if e.number >= firstTransactional {
+		e.playTransactions()
+		return
+	} else if e.number >= firstModern {
 		e.playModern()
 		return
 	}
@@ -244,6 +271,9 @@ func (e *episode) finish(x *exchange) kmsg.Response {
 	if x.hindsight != nil {
 		x.hindsight()
 	}
+	if s := e.transactions; s != nil && !s.deadline.IsZero() && time.Now().After(s.deadline) {
+		panic(diverged{})
+	}
 	e.sent++
 	if only >= 0 {
 		e.t.Log("\n" + report())
@@ -254,6 +284,7 @@ func (e *episode) finish(x *exchange) kmsg.Response {
 		e.count(key.Name())
 	}
 	e.countModern(key, succeeded)
+	e.countTransactions(key, succeeded)
 	apart := false
 	for _, d := range compare("", theirTree, ourTree) {
 		line := strings.ReplaceAll(fmt.Sprintf("%s %v %s: %s | %s", title, x.traits, d.path, d.kafka, d.ours), e.prefix, "")
@@ -264,7 +295,7 @@ func (e *episode) finish(x *exchange) kmsg.Response {
 			e.t.Errorf("seed %d, episode %d, request %d:\n%s\n%s\nrepeat: CONFORMANCE_SEED=%[1]d CONFORMANCE_EPISODE=%[2]d service/internal/apache/run.sh -run AnswersEqualKafkas",
 				seed, e.number, e.sent, line, report())
 		}
-		apart = apart || d.changesState(req) || e.modern != nil && (a == nil || lasting.MatchString(line))
+		apart = apart || d.changesState(req) || e.number >= firstModern && (a == nil || lasting.MatchString(line))
 	}
 	if apart || hiddenChange.MatchString(fmt.Sprint(title, x.traits)) {
 		panic(diverged{})

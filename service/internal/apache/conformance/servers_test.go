@@ -38,6 +38,7 @@ const (
 type endpoint struct{ plain, sasl string }
 
 // properties describe a broker that never lingers, assigns within the heartbeat, and does no retention, compaction or expiry.
+// Only transactions time out.
 const properties = `listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT
 sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512
 listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_%s="%s";
@@ -56,6 +57,7 @@ log.initial.task.delay.ms=86400000
 offsets.retention.check.interval.ms=86400000
 offsets.commit.timeout.ms=60000
 transaction.state.log.num.partitions=1
+transaction.abort.timed.out.transaction.cleanup.interval.ms=500
 max.incremental.fetch.session.cache.slots=1000000
 `
 
@@ -196,6 +198,9 @@ type side struct {
 	ids, aliases map[string]string // by alias, and by id
 	counts       map[string]int    // of the aliases with each stem
 	session      int32             // its alias is 1
+
+	mapsProducers bool
+	producers     []int64 // the ids that the server has chosen, in the order of their aliases
 }
 
 func newSide(t *testing.T, at *endpoint, prefix string) *side {
