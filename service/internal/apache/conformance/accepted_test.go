@@ -17,12 +17,10 @@ var accepted = []exception{
 	{"", `.*: UNKNOWN_SERVER_ERROR \| .*`, "Kafka has thrown an exception"},
 	{"Metadata", `.*crash.* \.(Brokers\S*|ClusterID|ControllerID|Topics\S+): .*`, "after an exception, Kafka describes nothing"},
 
-	// Tidemark has no transactions and no controller.
+	// Tidemark has no controller.
 	{"ApiVersions", `.* \.ApiKeys\[\d+\](: .* \| absent|\.MaxVersion: .*)`, "it serves fewer APIs and versions"},
 	{"ApiVersions", `.* \.\w+Features\[(.*: .* \| absent|metadata.version\]\..*)`, "its only features are group.version, and the metadata.version of Kafka 4.0"},
-	{"Produce InitProducerID FindCoordinator", `.*transaction\b.*\.ErrorCode: \w+ \| TRANSACTIONAL_ID_AUTHORIZATION_FAILED`, "it refuses any transactional id"},
 	{"Metadata DescribeCluster DescribeGroups ConsumerGroupDescribe", `.*AuthorizedOperations: (8096 \| 5536|3400 \| 328)`, "nobody may alter the cluster's configs or act as a broker, and groups have no configs"},
-	{"ListTransactions", `.* \.ErrorCode: INVALID_REGULAR_EXPRESSION \| NONE`, "it has nothing to match with a pattern"},
 	{"AlterClientQuotas", `.*ErrorCode: \w+ \| INVALID_REQUEST`, "its quotas are flags"},
 	{"AlterUserSCRAMCredentials", `.*ErrorCode: \w+ \| POLICY_VIOLATION`, "its users are in the tokens file"},
 	{"CreateTopics DescribeConfigs", `.*\.Configs\[min.insync.replicas\]\.(Source: (3|DYNAMIC_DEFAULT_BROKER_CONFIG) \| .*|ConfigSynonyms.*)`, "Kafka's controller sets a default for the cluster"},
@@ -93,10 +91,35 @@ var accepted = []exception{
 	{"JoinGroup", `.*\breplaced\b.* \.Generation: \d+ \| \d+`, "a classic member does not inherit the assignor of the modern one that it replaces"},
 	{"SyncGroup", `.*\botherType\b.* \.ErrorCode: (UNKNOWN_MEMBER_ID|FENCED_INSTANCE_ID|ILLEGAL_GENERATION) \| INCONSISTENT_GROUP_PROTOCOL`, "a modern group checks the protocol type before the member"},
 	{"JoinGroup", `.*\bbehind\b.* \.Generation: \d+ \| \d+`, "a downgraded group has the generation of its members, so their commits still pass"},
+
+	// Transactions. transactions_test.go explains the traits.
+	{"Produce TxnOffsetCommit", `.*ErrorCode: (TRANSACTION_ABORTABLE \| INVALID_TXN_STATE|INVALID_TXN_STATE \| TRANSACTION_ABORTABLE)`, "Kafka checks many requests together, and the version of another one may choose the error"},
+	{"Produce", `.*\b(foreign|unknown)\b.*ErrorCode: \w+ \| INVALID_PRODUCER_ID_MAPPING`, "it checks the transactional id of every batch, and Kafka only that of a transaction's first in a partition"},
+	{"Produce", `.*\b(negative|foreign)\b.*ErrorCode: \w+ \| INVALID_RECORD`, "a transactional batch needs a producer id and an epoch"},
+	{"Produce", `.*\banonymous\b.*ErrorCode: TRANSACTIONAL_ID_AUTHORIZATION_FAILED \| \w+_\w+`, "without a transactional id, it checks each partition first"},
+	{"Produce", `.*\bbare\b.*ErrorCode: (INVALID_TXN_STATE|INVALID_PRODUCER_EPOCH) \| NONE`, "a batch outside a transaction is an ordinary one, even with the id of a transactional producer"},
+	{"Produce", `.*\b(Empty|Ongoing|Complete\w+|transactional)\b.*\.LogStartOffset: -1 \| \d+`, "it reports the start offset with a refused transactional batch too"},
+	{"Produce", `.*\b(Empty|Ongoing|Complete\w+)\b.*\brefused\b.*ErrorCode: OUT_OF_ORDER_SEQUENCE_NUMBER \| NONE`, "Kafka remembers the sequence of a refused batch, and then refuses the right one"},
+	{"Produce", `v12 .*\b(Empty|Ongoing|Complete\w+)\b.*ErrorCode: OUT_OF_ORDER_SEQUENCE_NUMBER \| UNKNOWN_PRODUCER_ID`, "if a transaction does not begin at sequence 0, it lets the producer begin again"},
+	{"AddPartitionsToTxn", `.*twice.*'\S*: absent \| .*`, "it answers each mention of a partition"},
+	{"AddPartitionsToTxn TxnOffsetCommit", `.*\bunknown\b.*ErrorCode: \w+ \| INVALID_REQUEST`, "it refuses an empty transactional id before anything else"},
+	{"TxnOffsetCommit", `.*\bunknown\b.*ErrorCode: \w+ \| INVALID_PRODUCER_ID_MAPPING`, "it checks the transactional id of every commit, and Kafka only that of a transaction's first"},
+	{"TxnOffsetCommit", `v[0-4] .*\bOngoing unadded\b.*ErrorCode: \w+ \| (INVALID_TXN_STATE|TRANSACTION_ABORTABLE)`, "AddOffsetsToTxn adds one group, and in Kafka all groups that share its partition of __consumer_offsets"},
+	{"TxnOffsetCommit", `.*ErrorCode: (INVALID_PRODUCER_\w+|INVALID_TXN_STATE|TRANSACTION_ABORTABLE) \| (ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID|FENCED_INSTANCE_ID)`, "it checks the member before the producer"},
+	{"DescribeTransactions", `.*\bafterTxnOffsetCommit\b.*\.(State: "Ongoing" \| "(Empty|Complete\w+)"|StartTimestamp: now \| -1)`, "a refused TxnOffsetCommit begins no transaction"},
+	{"DescribeTransactions", `.*\bresumes Ongoing\b.*\b(stale|ahead)\b.*\bafterInitProducerID\b.*\.(State: "CompleteAbort" \| "Ongoing"|ProducerEpoch: .*|Topics\S+: absent \| .*)`, "a fenced producer cannot abort the transaction of its successor with InitProducerId"},
+	{"DescribeTransactions", `.*\bdeleted\b.*\.Topics\[b\]: \{.*\} \| absent`, "it does not list the partitions of a deleted topic"},
+	{"OffsetFetch", `.*\bovertaken\b.*\.(Offset|Metadata|LeaderEpoch|ErrorCode): .*`, "the offsets of a transaction count from its commit, and in Kafka from their TxnOffsetCommit"},
+	{"DescribeGroups", `.*\bspurned\b.*\.State: "Dead" \| "Empty"`, "a refused TxnOffsetCommit leaves an empty group for ten minutes"},
+	{"DescribeProducers", `.*\.CoordinatorEpoch: 0 \| -1`, "its coordinator has no epoch"},
+	{"DescribeProducers", `.*\bmarked\b.*(\.ProducerEpoch: \d+ \| \d+|\.LastSequence: -1 \| \d+|: \{.* LastSequence=-1 .*CurrentTxnStartOffset=-1\} \| absent)`, "it describes the last batch of a producer, and not a later marker"},
+	{"ListOffsets", `.*\bmarkerTime\b.*\.(Timestamp: now \| .*|(Offset|LeaderEpoch): \d+ \| .*)`, "a search by time finds only records, and no marker"},
+	{"Fetch", `.*\brelaxed\b.* \.Topics\S+: \{.*FirstOffset=.* \| absent`, "a session that waits at the last stable offset notices another isolation level only when the partition changes"},
+	{"WriteTxnMarkers", `.*\bcommits\b.*ErrorCode: NONE \| INVALID_REQUEST`, "only its producer can commit a transaction"},
 }
 
 // neverSucceed has the APIs that Tidemark always answers with an error.
-var neverSucceed = []kmsg.Key{kmsg.DescribeACLs, kmsg.CreateACLs, kmsg.DeleteACLs, kmsg.AlterClientQuotas, kmsg.AlterUserSCRAMCredentials, kmsg.DescribeTransactions}
+var neverSucceed = []kmsg.Key{kmsg.DescribeACLs, kmsg.CreateACLs, kmsg.DeleteACLs, kmsg.AlterClientQuotas, kmsg.AlterUserSCRAMCredentials}
 
 var patterns = func() (all []*regexp.Regexp) {
 	for _, a := range accepted {

@@ -221,6 +221,7 @@ type session struct {
 	epoch   int32 // of the next request; 0 without a session
 	turned  bool  // its first answer had batches
 	tight   bool  // one of its requests had a limit below the size of a batch
+	stable  bool  // one of its requests was read_committed
 }
 
 func (e *episode) fetch(v int16) {
@@ -257,12 +258,16 @@ func (e *episode) fetch(v int16) {
 	if req.SessionEpoch > 0 && e.session.turned && (tight || e.session.tight) {
 		e.trait("turned")
 	}
+	stable := req.IsolationLevel == 1
+	if req.SessionEpoch > 0 && e.session.stable && !stable && e.transactions != nil {
+		e.trait("relaxed")
+	}
 	e.recall()
 	switch resp := e.finish(e.begin("fetch", req)).(*kmsg.FetchResponse); {
 	case resp.SessionID != 0 && req.SessionEpoch == 0:
-		e.session = session{v, 1, hasBatches(resp), tight}
+		e.session = session{v, 1, hasBatches(resp), tight, stable}
 	case resp.SessionID != 0:
-		e.session = session{v, req.SessionEpoch + 1, e.session.turned, tight || e.session.tight}
+		e.session = session{v, req.SessionEpoch + 1, e.session.turned, tight || e.session.tight, stable || e.session.stable}
 	case resp.ErrorCode == 0 && req.SessionID == 1 && v >= 7:
 		e.session = session{}
 	}

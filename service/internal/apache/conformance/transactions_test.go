@@ -30,7 +30,14 @@ import (
 //	unadded     the transaction does not have the partition or the group
 //	bare        a batch has the id of a transactional producer, and is not transactional
 //	anonymous   a transactional batch comes in a request without a transactional id
+//	resumes     an InitProducerId names a producer
 //	expired     the last transaction of the id has timed out
+//	after...    a description follows that request, and has its traits
+//	overtaken   an offset of the group was committed or deleted after a transaction had added its own
+//	marked      a marker is the last entry of some producer in a partition
+//	markerTime  the timestamp may be that of a marker
+//	relaxed     a fetch session has gone from read_committed to read_uncommitted
+//	spurned     a TxnOffsetCommit without a member has been refused
 
 // The first versions with transaction.version=2 (KIP-890). Each end raises the epoch, and a write adds its partition.
 var secondProtocol = map[kmsg.Key]int16{kmsg.Produce: 12, kmsg.TxnOffsetCommit: 5, kmsg.EndTxn: 5}
@@ -54,10 +61,11 @@ type transaction = kmsg.DescribeTransactionsResponseTransactionState
 type transactor struct {
 	transaction // Kafka's last description. It has no state before the first producer
 
-	second  bool            // the producer prefers transaction.version=2
-	expired bool            // until the next producer
-	groups  map[string]bool // of the open transaction
-	past    []kmsg.Request  // the last few requests
+	second    bool            // the producer prefers transaction.version=2
+	expired   bool            // until the next producer
+	groups    map[string]bool // of the open transaction
+	overtaken bool            // since it has added a group, another request has changed offsets
+	past      []kmsg.Request  // the last few requests
 }
 
 func (p *transactor) has(at partition) bool {
@@ -70,6 +78,7 @@ func (p *transactor) has(at partition) bool {
 type transactionScene struct {
 	transactors []*transactor
 	ended       int   // transactions
+	spurned     bool  // see the trait
 	memberEpoch int32 // of the only member of the modern group; 0 without it
 
 	deadline time.Time // if it is set, a transaction may time out from then on, and later answers prove nothing
@@ -271,6 +280,9 @@ func (e *episode) learn(p *transactor, req kmsg.Request, resp kmsg.Response) {
 	case *kmsg.TxnOffsetCommitRequest:
 		if hasCode(resp, 0) {
 			p.groups[req.Group] = true
+			e.overtake(p)
+		} else if req.Generation < 0 || req.Version < 3 {
+			e.transactions.spurned = true
 		}
 	case *kmsg.InitProducerIDRequest:
 		p.expired = p.expired && !hasCode(resp, 0)
@@ -291,6 +303,17 @@ func (e *episode) learn(p *transactor, req kmsg.Request, resp kmsg.Response) {
 			}
 		}
 	}
+}
+
+// overtake notes that offsets have changed, and reports whether a transaction may have earlier ones. by may be nil.
+func (e *episode) overtake(by *transactor) (any bool) {
+	for _, p := range e.transactions.transactors {
+		if p != by && len(p.groups) > 0 {
+			p.overtaken = true
+			any = true
+		}
+	}
+	return any
 }
 
 // hasCode reports whether any part of an answer has one of the error codes.
@@ -326,7 +349,13 @@ func (e *episode) lookAt(p *transactor, traits ...string) {
 		return
 	}
 	e.transactions.ended++
+	if len(p.groups) > 0 && p.overtaken && p.State == "CompleteCommit" {
+		e.compareOffsets(false, "overtaken")
+	} else if len(p.groups) > 0 {
+		e.compareOffsets(e.coin())
+	}
 	clear(p.groups)
+	p.overtaken = false
 	for _, t := range before.Topics {
 		for _, n := range t.Partitions {
 			e.ends[partition{t.Topic, n}]++ // the marker
@@ -580,6 +609,33 @@ func (e *episode) wearOut(p *transactor, raise func(*episode, *transactor)) {
 	e.transact(p, p.past[len(p.past)-1])
 }
 
+// abortAsOperator sends the request of kafka-transactions.sh abort, if p has records in an open transaction. Kafka then
+// ends it in one partition, and Tidemark in all. So only the answers are compared, and a success ends the scene.
+func (e *episode) abortAsOperator(v int16, p *transactor) {
+	at := partition{e.prefix + "a", 0}
+	states := e.describeProducers([]kmsg.DescribeProducersRequestTopic{{Topic: at.topic, Partitions: []int32{at.n}}})
+	for _, active := range states.Topics[0].Partitions[0].ActiveProducers {
+		if active.ProducerID != p.ProducerID || active.CurrentTxnStartOffset < 0 {
+			continue
+		}
+		m := kmsg.WriteTxnMarkersRequestMarker{ProducerID: p.ProducerID, ProducerEpoch: p.ProducerEpoch}
+		switch e.IntN(6) {
+		case 0:
+			m.Committed = true
+			e.trait("commits")
+		case 1, 2:
+			m.ProducerEpoch--
+		case 3:
+			at = pick(e, partition{at.topic, 9}, partition{e.prefix + "nothing", 0})
+		}
+		m.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: at.topic, Partitions: []int32{at.n}}}
+		e.noteSender(p, p.TransactionalID, m.ProducerID, m.ProducerEpoch)
+		if hasCode(e.send(&kmsg.WriteTxnMarkersRequest{Version: v, Markers: []kmsg.WriteTxnMarkersRequestMarker{m}}), 0) {
+			panic(diverged{})
+		}
+	}
+}
+
 func (e *episode) listTransactions(v int16) {
 	req := &kmsg.ListTransactionsRequest{Version: v, DurationFilterMillis: pick[int64](e, -1, -1, -1, 24*3600_000)}
 	if e.coin() {
@@ -602,11 +658,15 @@ func (e *episode) listBounds(v int16) {
 	for _, s := range some(e, selections[selection](e)) {
 		t := kmsg.ListOffsetsRequestTopic{Topic: s.Topic}
 		for _, n := range s.Partitions {
-			at := pick(e, -1, -1, -1, -2, -3, yesterday+e.Int64N(1100), started.UnixMilli())
-			if at == -3 && e.transactions.ended > 1 { // the clock decides which markers tie
-				at = -1
-			} else if at == -3 {
+			at := mostly(e, pick(e, -1, -1, -2, yesterday+e.Int64N(1100)), -3, started.UnixMilli())
+			if e.transactions.ended == 0 && e.coin() {
+				at = -3
+			}
+			if at == -3 {
 				e.trait("newest")
+			}
+			if e.transactions.ended > 0 && (at == -3 || at == started.UnixMilli()) {
+				e.trait("markerTime")
 			}
 			t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: n, CurrentLeaderEpoch: -1, Timestamp: at})
 		}
@@ -642,9 +702,33 @@ func (e *episode) readEverything() {
 	}
 	e.recall()
 	e.send(req)
+	e.compareOffsets(true)
+}
+
+// compareOffsets compares the offsets of all groups in all partitions.
+func (e *episode) compareOffsets(stable bool, traits ...string) {
+	req := &kmsg.OffsetFetchRequest{Version: 8, RequireStable: stable}
+	topics := []kmsg.OffsetFetchRequestGroupTopic{{Topic: e.prefix + "a", Partitions: []int32{0, 1}}, {Topic: e.prefix + "b", Partitions: []int32{0}}}
 	for _, group := range []string{"g", "h", modernName} {
-		e.readGroups(&kmsg.OffsetFetchRequest{Version: 7, Group: e.prefix + group, RequireStable: true})
+		req.Groups = append(req.Groups, kmsg.OffsetFetchRequestGroup{Group: e.prefix + group, Topics: topics})
 	}
+	e.marker.awaitGroups(e.t)
+	e.traits = traits
+	e.finish(e.begin("probe", req))
+}
+
+// describeProducers compares the producers of some partitions, and returns Kafka's.
+func (e *episode) describeProducers(topics []kmsg.DescribeProducersRequestTopic) *kmsg.DescribeProducersResponse {
+	e.recall()
+	x := e.begin("probe", &kmsg.DescribeProducersRequest{Topics: topics})
+	resp := <-x.answers[0]
+	walk(reflect.ValueOf(resp), func(name string, f, _ reflect.Value) {
+		if name == "LastSequence" && f.Int() == -1 && !slices.Contains(x.traits, "marked") {
+			x.traits = append(x.traits, "marked")
+		}
+	})
+	x.answers[0] <- resp
+	return e.finish(x).(*kmsg.DescribeProducersResponse)
 }
 
 // countTransactions counts a request of an episode about transactions.
@@ -668,6 +752,14 @@ func init() {
 		return func(e *episode, v int16) {
 			e.calm = true
 			generators[key].send(e, v)
+		}
+	}
+	overtaking := func(key kmsg.Key) func(*episode, int16) {
+		return func(e *episode, v int16) {
+			calmly(key)(e, v)
+			if e.overtake(nil) && key != kmsg.OffsetCommit {
+				e.compareOffsets(true, "overtaken")
+			}
 		}
 	}
 	rarely := func(n int, send func(*episode, int16)) func(*episode, int16) {
@@ -700,22 +792,26 @@ func init() {
 			e.send(&kmsg.FindCoordinatorRequest{Version: max(v, 1), CoordinatorType: 1, CoordinatorKey: id(), CoordinatorKeys: some(e, id)})
 		}},
 		kmsg.DescribeTransactions: {1, func(e *episode, v int16) {
+			e.recall()
 			e.send(&kmsg.DescribeTransactionsRequest{Version: v, TransactionalIDs: some(e, func() string {
 				return mostly(e, e.transactor().TransactionalID, "", e.prefix+"nobody")
 			})})
 		}},
+		kmsg.WriteTxnMarkers:        {1, func(e *episode, v int16) { e.abortAsOperator(v, e.busy()) }},
 		kmsg.ListTransactions:       {2, (*episode).listTransactions},
 		kmsg.ListOffsets:            {8, (*episode).listBounds},
 		kmsg.OffsetFetch:            {10, (*episode).fetchOffsets},
 		kmsg.ConsumerGroupHeartbeat: {1, (*episode).switchMember},
 		kmsg.Fetch:                  {14, (*episode).fetch},
-		kmsg.DescribeProducers:      {4, calmly(kmsg.DescribeProducers)},
-		kmsg.JoinGroup:              {1, calmly(kmsg.JoinGroup)},
-		kmsg.LeaveGroup:             {1, rarely(2, calmly(kmsg.LeaveGroup))},
-		kmsg.OffsetCommit:           {2, calmly(kmsg.OffsetCommit)},
-		kmsg.OffsetDelete:           {1, rarely(3, calmly(kmsg.OffsetDelete))},
-		kmsg.DeleteGroups:           {1, rarely(3, calmly(kmsg.DeleteGroups))},
-		kmsg.DeleteRecords:          {1, rarely(4, calmly(kmsg.DeleteRecords))},
+		kmsg.DescribeProducers: {4, func(e *episode, _ int16) {
+			e.describeProducers(some(e, selections[kmsg.DescribeProducersRequestTopic](e)))
+		}},
+		kmsg.JoinGroup:     {1, calmly(kmsg.JoinGroup)},
+		kmsg.LeaveGroup:    {1, rarely(2, calmly(kmsg.LeaveGroup))},
+		kmsg.OffsetCommit:  {2, overtaking(kmsg.OffsetCommit)},
+		kmsg.OffsetDelete:  {1, rarely(3, overtaking(kmsg.OffsetDelete))},
+		kmsg.DeleteGroups:  {1, rarely(3, overtaking(kmsg.DeleteGroups))},
+		kmsg.DeleteRecords: {1, rarely(4, calmly(kmsg.DeleteRecords))},
 		kmsg.DeleteTopics: {1, rarely(10, func(e *episode, _ int16) {
 			e.change(&kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: timeout, TopicNames: []string{e.prefix + "b"}})
 		})},
