@@ -65,7 +65,7 @@ type transactor struct {
 	expired   bool            // until the next producer
 	groups    map[string]bool // of the open transaction
 	overtaken bool            // since it has added a group, another request has changed offsets
-	past      []kmsg.Request  // the last few requests
+	past      []kmsg.Request  // the last few requests, without those that have a strange shape
 }
 
 func (p *transactor) has(at partition) bool {
@@ -86,7 +86,7 @@ type transactionScene struct {
 
 func (e *episode) playTransactions() {
 	e.transactions = new(transactionScene)
-	e.producers = []int64{invented, invented + 1}
+	e.producers = []int64{invented + 1, invented + 2}
 	for _, s := range e.sides {
 		s.mapsProducers = true
 	}
@@ -189,7 +189,9 @@ func (e *episode) transact(p *transactor, req kmsg.Request) kmsg.Response {
 		return true
 	})
 	resp := e.finish(x)
-	p.past = append(p.past[max(len(p.past)-3, 0):], req)
+	if !slices.Contains(x.traits, "none") && !slices.Contains(x.traits, "twice") && !slices.Contains(x.traits, "illegal") {
+		p.past = append(p.past[max(len(p.past)-3, 0):], req)
+	}
 	e.learn(p, req, resp)
 	key := kmsg.Key(req.Key())
 	if writes := key == kmsg.Produce || key == kmsg.TxnOffsetCommit; !writes || slices.Contains(x.traits, "unadded") {
@@ -218,6 +220,9 @@ func (e *episode) noteRequest(p *transactor, req kmsg.Request) {
 		e.noteSender(p, req.TransactionalID, req.ProducerID, req.ProducerEpoch)
 		if !p.groups[req.Group] {
 			e.trait("unadded")
+		}
+		if e.transactions.spurned {
+			e.trait("spurned")
 		}
 	case *kmsg.ProduceRequest:
 		id := p.TransactionalID
@@ -652,28 +657,35 @@ func (e *episode) listTransactions(v int16) {
 	e.send(req)
 }
 
-// listBounds asks for the ends of partitions, and for timestamps.
+// listBounds asks for the ends of partitions, or searches them by time.
 func (e *episode) listBounds(v int16) {
 	req := &kmsg.ListOffsetsRequest{Version: v, ReplicaID: -1, IsolationLevel: int8(e.IntN(2)), TimeoutMillis: timeout}
+	at := pick(e, -1, -1, -1, -2, -3, yesterday+e.Int64N(1100), yesterday+e.Int64N(500))
 	for _, s := range some(e, selections[selection](e)) {
 		t := kmsg.ListOffsetsRequestTopic{Topic: s.Topic}
 		for _, n := range s.Partitions {
-			at := mostly(e, pick(e, -1, -1, -2, yesterday+e.Int64N(1100)), -3, started.UnixMilli())
-			if e.transactions.ended == 0 && e.coin() {
-				at = -3
-			}
-			if at == -3 {
-				e.trait("newest")
-			}
-			if e.transactions.ended > 0 && (at == -3 || at == started.UnixMilli()) {
-				e.trait("markerTime")
-			}
 			t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: n, CurrentLeaderEpoch: -1, Timestamp: at})
 		}
 		req.Topics = append(req.Topics, t)
 	}
 	e.recall()
-	e.send(req)
+	if at == -3 {
+		e.trait("newest")
+	}
+	x := e.begin("main", req)
+	isRecent := func(ms int64) bool { return ms >= started.UnixMilli() }
+	if at == -3 && e.transactions.ended > 0 || x.kafkaAnswers("Timestamp", isRecent) {
+		x.traits = append(x.traits, "markerTime")
+	}
+	e.finish(x)
+}
+
+// kafkaAnswers waits for Kafka's answer, and reports whether any number with that name matches.
+func (x *exchange) kafkaAnswers(field string, match func(int64) bool) (found bool) {
+	resp := <-x.answers[0]
+	walk(reflect.ValueOf(resp), func(name string, f, _ reflect.Value) { found = found || name == field && match(f.Int()) })
+	x.answers[0] <- resp
+	return found
 }
 
 // readEverything ends the open transactions, and compares all records and offsets of the scene.
@@ -721,13 +733,9 @@ func (e *episode) compareOffsets(stable bool, traits ...string) {
 func (e *episode) describeProducers(topics []kmsg.DescribeProducersRequestTopic) *kmsg.DescribeProducersResponse {
 	e.recall()
 	x := e.begin("probe", &kmsg.DescribeProducersRequest{Topics: topics})
-	resp := <-x.answers[0]
-	walk(reflect.ValueOf(resp), func(name string, f, _ reflect.Value) {
-		if name == "LastSequence" && f.Int() == -1 && !slices.Contains(x.traits, "marked") {
-			x.traits = append(x.traits, "marked")
-		}
-	})
-	x.answers[0] <- resp
+	if x.kafkaAnswers("LastSequence", func(n int64) bool { return n == -1 }) {
+		x.traits = append(x.traits, "marked")
+	}
 	return e.finish(x).(*kmsg.DescribeProducersResponse)
 }
 
