@@ -34,9 +34,6 @@ func (e *episode) look(group string) groupState {
 	if e.traits = nil; !strings.HasPrefix(group, e.prefix) || strings.HasSuffix(group, "\n") {
 		return groupState{Group: group}
 	}
-	if e.transactions != nil && e.transactions.spurned {
-		e.trait("spurned")
-	}
 	e.marker.awaitGroups(e.t)
 	g := e.finish(e.begin("probe", &kmsg.DescribeGroupsRequest{Version: 5, Groups: []string{group}})).(*kmsg.DescribeGroupsResponse).Groups[0]
 	slices.SortFunc(g.Members, func(a, b member) int { return cmp.Compare(a.MemberID, b.MemberID) })

@@ -58,7 +58,7 @@ const (
 
 // lasting matches the accepted differences that leave different states although both servers have succeeded.
 var lasting = regexp.MustCompile(`revokesAgain.*(Epoch|Generation):|RackID:|generations|replaced|behind.*Generation:|` +
-	`after\w+.*\.(State|ProducerEpoch):|overtaken|spurned.*State:|relaxed`)
+	`after\w+.*\.(State|ProducerEpoch):|overtaken|severed.*(StableOffset|\.Offset):|relaxed`)
 
 type (
 	description = kmsg.ConsumerGroupDescribeResponseGroup

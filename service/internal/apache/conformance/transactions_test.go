@@ -36,8 +36,9 @@ import (
 //	overtaken   an offset of the group was committed or deleted after a transaction had added its own
 //	marked      a marker is the last entry of some producer in a partition
 //	markerTime  the timestamp may be that of a marker
+//	duplicated  the producer's last batch in the partition was a duplicate
+//	severed     records have been deleted during a transaction
 //	relaxed     a fetch session has gone from read_committed to read_uncommitted
-//	spurned     a TxnOffsetCommit without a member has been refused
 
 // The first versions with transaction.version=2 (KIP-890). Each end raises the epoch, and a write adds its partition.
 var secondProtocol = map[kmsg.Key]int16{kmsg.Produce: 12, kmsg.TxnOffsetCommit: 5, kmsg.EndTxn: 5}
@@ -77,15 +78,15 @@ func (p *transactor) has(at partition) bool {
 // transactionScene is what the generators know about the transactions.
 type transactionScene struct {
 	transactors []*transactor
-	ended       int   // transactions
-	spurned     bool  // see the trait
+	ended       int // transactions
+	duplicated  map[stream]bool
 	memberEpoch int32 // of the only member of the modern group; 0 without it
 
 	deadline time.Time // if it is set, a transaction may time out from then on, and later answers prove nothing
 }
 
 func (e *episode) playTransactions() {
-	e.transactions = new(transactionScene)
+	e.transactions = &transactionScene{duplicated: map[stream]bool{}}
 	e.producers = []int64{invented + 1, invented + 2}
 	for _, s := range e.sides {
 		s.mapsProducers = true
@@ -197,6 +198,9 @@ func (e *episode) transact(p *transactor, req kmsg.Request) kmsg.Response {
 	if writes := key == kmsg.Produce || key == kmsg.TxnOffsetCommit; !writes || slices.Contains(x.traits, "unadded") {
 		e.lookAt(p, append(x.traits, "after"+key.Name())...)
 	}
+	if slices.Contains(x.traits, "bare") && hasCode(resp, 0) { // the partition may now have an epoch that the coordinator has not
+		panic(diverged{})
+	}
 	return resp
 }
 
@@ -221,9 +225,6 @@ func (e *episode) noteRequest(p *transactor, req kmsg.Request) {
 		if !p.groups[req.Group] {
 			e.trait("unadded")
 		}
-		if e.transactions.spurned {
-			e.trait("spurned")
-		}
 	case *kmsg.ProduceRequest:
 		id := p.TransactionalID
 		if req.TransactionID == nil {
@@ -241,6 +242,9 @@ func (e *episode) noteRequest(p *transactor, req kmsg.Request) {
 			}
 			if e.refused[stream{at, b.ProducerID}] {
 				e.trait("refused")
+			}
+			if e.transactions.duplicated[stream{at, b.ProducerID}] {
+				e.trait("duplicated")
 			}
 			if b.FirstSequence > 0 && b.ProducerEpoch > 0 {
 				e.trait("bumped")
@@ -286,8 +290,6 @@ func (e *episode) learn(p *transactor, req kmsg.Request, resp kmsg.Response) {
 		if hasCode(resp, 0) {
 			p.groups[req.Group] = true
 			e.overtake(p)
-		} else if req.Generation < 0 || req.Version < 3 {
-			e.transactions.spurned = true
 		}
 	case *kmsg.InitProducerIDRequest:
 		p.expired = p.expired && !hasCode(resp, 0)
@@ -300,7 +302,10 @@ func (e *episode) learn(p *transactor, req kmsg.Request, resp kmsg.Response) {
 				case b == nil:
 				case result.ErrorCode != 0:
 					e.refused[stream{at, b.ProducerID}] = true
-				case result.BaseOffset >= e.ends[at]: // otherwise it was a duplicate
+				case result.BaseOffset < e.ends[at]:
+					e.transactions.duplicated[stream{at, b.ProducerID}] = true
+				default:
+					delete(e.transactions.duplicated, stream{at, b.ProducerID})
 					e.ends[at] = result.BaseOffset + int64(b.NumRecords)
 					e.sequences[stream{at, b.ProducerID}] = sequence{epoch: b.ProducerEpoch, next: b.FirstSequence + b.NumRecords}
 					delete(e.refused, stream{at, b.ProducerID})
@@ -814,12 +819,17 @@ func init() {
 		kmsg.DescribeProducers: {4, func(e *episode, _ int16) {
 			e.describeProducers(some(e, selections[kmsg.DescribeProducersRequestTopic](e)))
 		}},
-		kmsg.JoinGroup:     {1, calmly(kmsg.JoinGroup)},
-		kmsg.LeaveGroup:    {1, rarely(2, calmly(kmsg.LeaveGroup))},
-		kmsg.OffsetCommit:  {2, overtaking(kmsg.OffsetCommit)},
-		kmsg.OffsetDelete:  {1, rarely(3, overtaking(kmsg.OffsetDelete))},
-		kmsg.DeleteGroups:  {1, rarely(3, overtaking(kmsg.DeleteGroups))},
-		kmsg.DeleteRecords: {1, rarely(4, calmly(kmsg.DeleteRecords))},
+		kmsg.JoinGroup:    {1, calmly(kmsg.JoinGroup)},
+		kmsg.LeaveGroup:   {1, rarely(2, calmly(kmsg.LeaveGroup))},
+		kmsg.OffsetCommit: {2, overtaking(kmsg.OffsetCommit)},
+		kmsg.OffsetDelete: {1, rarely(3, overtaking(kmsg.OffsetDelete))},
+		kmsg.DeleteGroups: {1, rarely(3, overtaking(kmsg.DeleteGroups))},
+		kmsg.DeleteRecords: {1, rarely(4, func(e *episode, v int16) {
+			if slices.ContainsFunc(e.transactions.transactors, func(p *transactor) bool { return len(p.Topics) > 0 }) {
+				e.history["severed"] = true
+			}
+			calmly(kmsg.DeleteRecords)(e, v)
+		})},
 		kmsg.DeleteTopics: {1, rarely(10, func(e *episode, _ int16) {
 			e.change(&kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: timeout, TopicNames: []string{e.prefix + "b"}})
 		})},
