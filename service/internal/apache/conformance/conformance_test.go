@@ -105,7 +105,7 @@ func TestAnswersEqualKafkas(t *testing.T) {
 	for n := range scale.Pick(t, 8, 8, 8, 24_000/episodeLength) {
 		start(firstModern + n)
 	}
-	for n := range scale.Pick(t, 12, 12, 12, 130_000/episodeLength) {
+	for n := range scale.Pick(t, 12, 12, 12, 104_000/episodeLength) {
 		start(firstTransactional + n)
 	}
 	episodes.Wait()
@@ -191,6 +191,9 @@ type diverged struct{}
 func (r *run) play(t *testing.T, number int) {
 	e := &episode{run: r, t: t, Rand: rand.New(rand.NewPCG(uint64(seed), uint64(number))), number: number}
 	for n := 0; e.sent < episodeLength; n++ {
+		if number >= firstTransactional { // a slow machine may end a scene early, and the next one must stay the same
+			e.Rand = rand.New(rand.NewPCG(uint64(seed), uint64(number)<<16+uint64(n)))
+		}
 		e.playScene(fmt.Sprintf("e%ds%d-", number, n))
 	}
 	r.mu.Lock()

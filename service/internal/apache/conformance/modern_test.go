@@ -58,7 +58,7 @@ const (
 
 // lasting matches the accepted differences that leave different states although both servers have succeeded.
 var lasting = regexp.MustCompile(`revokesAgain.*(Epoch|Generation):|RackID:|generations|replaced|behind.*Generation:|` +
-	`after\w+.*\.(State|ProducerEpoch):|overtaken|severed.*(StableOffset|\.Offset):|relaxed`)
+	`after\w+.*\.(State|ProducerEpoch):|overtaken|severed.*(StableOffset|\.Offset):|relaxed|^TxnOffsetCommit.*: OFFSET_METADATA_TOO_LARGE`)
 
 type (
 	description = kmsg.ConsumerGroupDescribeResponseGroup

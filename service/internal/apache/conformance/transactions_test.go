@@ -409,6 +409,9 @@ func (e *episode) endTransaction(p *transactor) {
 	if e.IntN(6) == 0 { // the answer was lost
 		e.trait("again")
 		e.transact(p, req)
+	} else if e.odd(20) && p.ProducerEpoch > 0 { // an earlier producer looks like a repetition
+		e.transact(p, &kmsg.EndTxnRequest{Version: secondProtocol[kmsg.EndTxn], TransactionalID: p.TransactionalID,
+			ProducerID: p.ProducerID, ProducerEpoch: p.ProducerEpoch - 1, Commit: e.coin()})
 	}
 }
 
@@ -693,6 +696,26 @@ func (x *exchange) kafkaAnswers(field string, match func(int64) bool) (found boo
 	return found
 }
 
+// deleteDuring deletes records, often up to the middle of the last batch of an open transaction.
+func (e *episode) deleteDuring(v int16) {
+	e.calm = true
+	p := e.busy()
+	if slices.ContainsFunc(e.transactions.transactors, func(p *transactor) bool { return len(p.Topics) > 0 }) {
+		e.history["severed"] = true
+	}
+	if len(p.Topics) == 0 || e.coin() {
+		generators[kmsg.DeleteRecords].send(e, v)
+		return
+	}
+	at := partition{p.Topics[0].Topic, p.Topics[0].Partitions[0]}
+	e.history["trimmed"] = true
+	e.send(&kmsg.DeleteRecordsRequest{Version: v, TimeoutMillis: timeout, Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: at.topic,
+		Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: at.n, Offset: max(e.ends[at]-1, 0)}}}}})
+	e.recall()
+	e.send(&kmsg.ListOffsetsRequest{Version: 2, ReplicaID: -1, IsolationLevel: 1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: at.topic,
+		Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Partition: at.n, Timestamp: -1}}}}})
+}
+
 // readEverything ends the open transactions, and compares all records and offsets of the scene.
 func (e *episode) readEverything() {
 	e.calm = true
@@ -819,17 +842,12 @@ func init() {
 		kmsg.DescribeProducers: {4, func(e *episode, _ int16) {
 			e.describeProducers(some(e, selections[kmsg.DescribeProducersRequestTopic](e)))
 		}},
-		kmsg.JoinGroup:    {1, calmly(kmsg.JoinGroup)},
-		kmsg.LeaveGroup:   {1, rarely(2, calmly(kmsg.LeaveGroup))},
-		kmsg.OffsetCommit: {2, overtaking(kmsg.OffsetCommit)},
-		kmsg.OffsetDelete: {1, rarely(3, overtaking(kmsg.OffsetDelete))},
-		kmsg.DeleteGroups: {1, rarely(3, overtaking(kmsg.DeleteGroups))},
-		kmsg.DeleteRecords: {1, rarely(4, func(e *episode, v int16) {
-			if slices.ContainsFunc(e.transactions.transactors, func(p *transactor) bool { return len(p.Topics) > 0 }) {
-				e.history["severed"] = true
-			}
-			calmly(kmsg.DeleteRecords)(e, v)
-		})},
+		kmsg.JoinGroup:     {1, calmly(kmsg.JoinGroup)},
+		kmsg.LeaveGroup:    {1, rarely(2, calmly(kmsg.LeaveGroup))},
+		kmsg.OffsetCommit:  {2, overtaking(kmsg.OffsetCommit)},
+		kmsg.OffsetDelete:  {1, rarely(3, overtaking(kmsg.OffsetDelete))},
+		kmsg.DeleteGroups:  {1, rarely(3, overtaking(kmsg.DeleteGroups))},
+		kmsg.DeleteRecords: {1, rarely(3, (*episode).deleteDuring)},
 		kmsg.DeleteTopics: {1, rarely(10, func(e *episode, _ int16) {
 			e.change(&kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: timeout, TopicNames: []string{e.prefix + "b"}})
 		})},
