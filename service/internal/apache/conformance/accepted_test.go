@@ -114,6 +114,7 @@ var accepted = []exception{
 	{"Fetch", `.*\brelaxed\b.* \.Topics\S+: (absent \| \{.*FirstOffset=.*|\{.*FirstOffset=.* \| absent)`, "a session that waits at the last stable offset notices another isolation level only when the partition changes"},
 	{"Fetch ListOffsets", `.*\bsevered\b.*\.(LastStable)?Offset: \d+ \| \d+`, "its last stable offset is never below the start offset, even if that is inside a batch"},
 	{"EndTxn", `v5 .*\bComplete\w+\b.*\bstale\b.* \.ErrorCode: (NONE|INVALID_TXN_STATE) \| PRODUCER_FENCED`, "only the epoch that has ended a transaction may repeat that, and Kafka takes any epoch that is one behind"},
+	{"ListTransactions", `v2 .* \.UnknownStateFilters: null \| .*`, "it reports unknown states with an invalid pattern too"},
 	{"WriteTxnMarkers", `.*\bcommits\b.*ErrorCode: NONE \| INVALID_REQUEST`, "only its producer can commit a transaction"},
 }
 

@@ -3,6 +3,9 @@
 //
 // A run has episodes, and several of them run at a time. Each has its own topics, groups and
 // connections. Its requests depend only on the seed and its number, so it can be repeated alone.
+// This runs only the episodes about transactions:
+//
+//	TEST_SCALE=long service/internal/apache/run.sh -run 'AnswersEqualKafkas/^2...$' -timeout 0 -v
 package conformance
 
 import (
@@ -50,6 +53,8 @@ const (
 	firstWorn          = 3000 // these begin with a producer that runs out of epochs, which takes 32,767 requests
 )
 
+const playedEpisode = "episode" // an event of the statistics
+
 // generator sends a request of its API in the version v, and any others that must go with it.
 type generator struct {
 	weight int
@@ -89,7 +94,9 @@ func TestAnswersEqualKafkas(t *testing.T) {
 	}
 	var episodes errgroup.Group
 	episodes.SetLimit(lanes)
+	planned := 0
 	start := func(n int) {
+		planned++
 		episodes.Go(func() error {
 			t.Run(fmt.Sprint(n), func(t *testing.T) { r.play(t, n) })
 			return nil
@@ -110,6 +117,29 @@ func TestAnswersEqualKafkas(t *testing.T) {
 	}
 	episodes.Wait()
 
+	for _, a := range accepted {
+		t.Logf("%6d accepted: %s", r.seen[a.pattern], a.why)
+	}
+	if r.seen[playedEpisode] == planned { // otherwise -run has chosen some of them
+		r.checkCoverage(t, worn)
+	}
+	t.Logf("seed %d: compared the answers to %d requests of %d APIs", seed, r.requests, len(r.versions))
+	t.Logf("%d of them were for modern groups, and %d of those succeeded", r.seen[modernRequest], r.seen[modernSuccess])
+	for _, key := range slices.Sorted(maps.Keys(modernGenerators)) {
+		if n := r.seen[modernRequest+key.Name()]; n > 0 {
+			t.Logf("%6d %s, %d succeeded", n, key.Name(), r.seen[modernSuccess+key.Name()])
+		}
+	}
+	t.Logf("%d were in episodes about transactions, and %d of those succeeded", r.seen[transactionRequest], r.seen[transactionSuccess])
+	for _, key := range slices.Sorted(maps.Keys(r.versions)) {
+		if n := r.seen[transactionRequest+key.Name()]; n > 0 {
+			t.Logf("%6d %s, %d succeeded", n, key.Name(), r.seen[transactionSuccess+key.Name()])
+		}
+	}
+}
+
+// checkCoverage fails unless the episodes have reached each version, a success of each API, and each accepted difference.
+func (r *run) checkCoverage(t *testing.T, worn int) {
 	for _, key := range slices.Sorted(maps.Keys(r.versions)) {
 		for v := r.versions[key].MinVersion; v <= r.versions[key].MaxVersion; v++ {
 			if r.seen[fmt.Sprint(key.Name(), " v", v)] == 0 {
@@ -124,22 +154,8 @@ func TestAnswersEqualKafkas(t *testing.T) {
 		t.Errorf("%d producers have run out of epochs, want %d", r.seen[wornOut], worn)
 	}
 	for _, a := range accepted {
-		t.Logf("%6d accepted: %s", r.seen[a.pattern], a.why)
 		if r.seen[a.pattern] == 0 && scale.Of(t) == scale.Long {
 			t.Errorf("this accepted difference has never applied: %s", a.pattern)
-		}
-	}
-	t.Logf("seed %d: compared the answers to %d requests of %d APIs", seed, r.requests, len(r.versions))
-	t.Logf("%d of them were for modern groups, and %d of those succeeded", r.seen[modernRequest], r.seen[modernSuccess])
-	for _, key := range slices.Sorted(maps.Keys(modernGenerators)) {
-		if n := r.seen[modernRequest+key.Name()]; n > 0 {
-			t.Logf("%6d %s, %d succeeded", n, key.Name(), r.seen[modernSuccess+key.Name()])
-		}
-	}
-	t.Logf("%d were in episodes about transactions, and %d of those succeeded", r.seen[transactionRequest], r.seen[transactionSuccess])
-	for _, key := range slices.Sorted(maps.Keys(r.versions)) {
-		if n := r.seen[transactionRequest+key.Name()]; n > 0 {
-			t.Logf("%6d %s, %d succeeded", n, key.Name(), r.seen[transactionSuccess+key.Name()])
 		}
 	}
 }
@@ -189,6 +205,7 @@ type scene struct {
 type diverged struct{}
 
 func (r *run) play(t *testing.T, number int) {
+	r.count(playedEpisode)
 	e := &episode{run: r, t: t, Rand: rand.New(rand.NewPCG(uint64(seed), uint64(number))), number: number}
 	for n := 0; e.sent < episodeLength; n++ {
 		if number >= firstTransactional { // a slow machine may end a scene early, and the next one must stay the same
