@@ -108,8 +108,8 @@ public class Clients {
 
     /** A refusal that the client retried would end in a timeout instead. */
     public static void refusalsAreClear(String brokers) {
-        try (var producer = producer(brokers, "transactional.id", "payments")) {
-            refused(TransactionalIdAuthorizationException.class, producer::initTransactions);
+        try (var producer = producer(brokers, "transactional.id", "payments", "transaction.timeout.ms", "3600000")) {
+            equal(true, refused(KafkaException.class, producer::initTransactions).contains("timeout is larger than the maximum"));
         }
         try (var consumer = consumer(brokers, "group.id", "odd", "group.protocol", "consumer", "group.remote.assignor", "sticky")) {
             consumer.subscribe(List.of("default"));
