@@ -159,7 +159,7 @@ func (m *move) mirror(c cluster, label string) {
 	require.NoError(t, err)
 	require.NoError(t, altered[0].Err)
 
-	leader := leaderOf(t, c, "orders")
+	leader := leaderOf(t, c, "orders", 0)
 	m.old.write(t, label+"-before", rounds)
 	leader.Kill()
 	m.old.write(t, label+"-after", rounds)
@@ -177,14 +177,6 @@ func (m *move) mirror(c cluster, label string) {
 	mirror.Kill()
 	m.run(setTimestampType)
 	require.Equal(t, "LogAppendTime", m.new.configs(t)["logins message.timestamp.type"])
-}
-
-func leaderOf(t *testing.T, c cluster, topic string) *server {
-	metadata, err := connect(t, c.brokers()).Metadata(t.Context(), topic)
-	require.NoError(t, err)
-	i := slices.IndexFunc(metadata.Brokers, func(b kadm.BrokerDetail) bool { return b.NodeID == metadata.Topics[topic].Partitions[0].Leader })
-	require.NotEqual(t, -1, i, "%s has no leader", topic)
-	return c[slices.IndexFunc(c, func(s *server) bool { return s.kafka == fmt.Sprint("127.0.0.1:", metadata.Brokers[i].Port) })]
 }
 
 // checkGroups wants billing, which has read all, at the end of the copy. The group audit lags, and must skip nothing.

@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tidemark/tidemark/service/internal/ports"
 	"github.com/tidemark/tidemark/service/internal/servertest/daemon"
@@ -86,4 +88,23 @@ func (c cluster) brokers() string {
 		list = append(list, s.kafka)
 	}
 	return strings.Join(list, ",")
+}
+
+func leaderOf(t *testing.T, c cluster, topic string, n int32) *server {
+	metadata, err := connect(t, c.brokers()).Metadata(t.Context(), topic)
+	require.NoError(t, err)
+	return c.member(t, metadata, metadata.Topics[topic].Partitions[n].Leader)
+}
+
+// coordinatorOf returns the leader of the meta log, which the members name as Kafka's controller.
+func coordinatorOf(t *testing.T, c cluster) *server {
+	metadata, err := connect(t, c.brokers()).BrokerMetadata(t.Context())
+	require.NoError(t, err)
+	return c.member(t, metadata, metadata.Controller)
+}
+
+func (c cluster) member(t *testing.T, metadata kadm.Metadata, id int32) *server {
+	i := slices.IndexFunc(metadata.Brokers, func(b kadm.BrokerDetail) bool { return b.NodeID == id })
+	require.NotEqual(t, -1, i, "no broker has the id %d", id)
+	return c[slices.IndexFunc(c, func(s *server) bool { return s.kafka == fmt.Sprint("127.0.0.1:", metadata.Brokers[i].Port) })]
 }
