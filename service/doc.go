@@ -17,7 +17,7 @@
 //	engine             The same holds for simulated power cuts (-run PowerCuts), also for the commits
 //	                   of groups, during compaction, and with many partitions.
 //	internal/kafka     Each protocol reads what the others wrote. A producer may be cut off after any
-//	                   byte of an answer. franz.sh runs franz-go's own tests of consumer groups.
+//	                   byte of an answer. franz.sh runs franz-go's own tests of groups and transactions.
 //	internal/apache    Apache Kafka's clients, Streams, Connect and MirrorMaker work. The server answers
 //	                   generated requests as Kafka does, except for a list of differences. See run.sh.
 //	internal/access    Each caller has exactly its rights on each protocol. Revocation ends streams.

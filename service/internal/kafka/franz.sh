@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs TestGroupETL and TestGroupSimple, from franz-go's own suite, against tidemark serve. Both use
-# the classic protocol and KIP-848.
+# Runs TestGroupETL, TestGroupSimple and TestTxnEtl, from franz-go's own suite, against tidemark serve.
+# Each uses the classic protocol and KIP-848.
 #
 #	franz.sh [N [SERVERS]]
 #
@@ -45,10 +45,10 @@ stop() {
 # suite runs the test. A cached result would say nothing about the server, so -count=1 forbids one.
 suite() {
 	KGO_SEEDS=$address KGO_TEST_RF=$servers KGO_TEST_MAX_TOPIC_PARTS=3 KGO_TEST_RECORDS=50000 KGO_TEST_CHAOS=$1 \
-		go test -count=1 -v -run 'TestGroupETL|TestGroupSimple' github.com/twmb/franz-go/pkg/kgo >"$work/test.log" 2>&1
+		go test -count=1 -v -run 'TestGroupETL|TestGroupSimple|TestTxnEtl' github.com/twmb/franz-go/pkg/kgo >"$work/test.log" 2>&1
 }
 
-subtests() { grep -c -e "--- $1: TestGroup.*/" "$work/test.log" || true; }
+subtests() { grep -c -e "--- $1: Test.*/" "$work/test.log" || true; }
 
 go build -o "$work/tidemark" ./cmd/tidemark
 status=0
