@@ -48,6 +48,7 @@ var accepted = []exception{
 	{"ApiVersions", `.* \.ErrorCode: INVALID_REQUEST \| NONE`, "it ignores the name of the client's software"},
 	{"Fetch", `.*none.* \.SessionID: 1 \| 0`, "it begins no session without a partition"},
 	{"Fetch", `.*\bturned\b.*( \.Topics\S+: (absent \| \{.*FirstOffset=.*|\{.*FirstOffset=.* \| absent)|\.AbortedTransactions: (null \| .*|.* \| null))`, "the partitions of a session take turns from its first answer on, and Kafka's from the second"},
+	{"Fetch", `v([7-9]|1[01]) .* \.ErrorCode: UNSUPPORTED_VERSION \| NONE`, "if a session goes back below version 12, Kafka cannot encode a diverging epoch"},
 	{"AlterPartitionAssignments", `.*none.* \.AllowReplicationFactorChange: true \| false`, "it repeats the flag of a request without topics too, where Kafka answers the default"},
 	{"Fetch", `.*deleted.*ErrorCode: NONE \| OFFSET_OUT_OF_RANGE`, "it tells a connection once that a topic of that name is new"},
 	{"ListOffsets", `.*trimmed.*newest.*\.(Offset|Timestamp|LeaderEpoch): .*`, "the newest timestamp is never that of a deleted record"},
@@ -115,6 +116,7 @@ var accepted = []exception{
 	{"Fetch ListOffsets", `.*\bsevered\b.*\.(LastStable)?Offset: \d+ \| \d+`, "its last stable offset is never below the start offset, even if that is inside a batch"},
 	{"EndTxn", `v5 .*\bComplete\w+\b.*\bstale\b.* \.ErrorCode: (NONE|INVALID_TXN_STATE) \| PRODUCER_FENCED`, "only the epoch that has ended a transaction may repeat that, and Kafka takes any epoch that is one behind"},
 	{"ListTransactions", `v2 .* \.UnknownStateFilters: null \| .*`, "it reports unknown states with an invalid pattern too"},
+	{"InitProducerID", `.*\bresumes Complete\w+\b.*\bstale\b.* \.ErrorCode: NONE \| (PRODUCER_FENCED|INVALID_PRODUCER_EPOCH)`, "a producer may repeat InitProducerId only until its next transaction begins"},
 	{"WriteTxnMarkers", `.*\bcommits\b.*ErrorCode: NONE \| INVALID_REQUEST`, "only its producer can commit a transaction"},
 }
 

@@ -210,6 +210,9 @@ func (e *episode) offsetCommit(v int16, g groupState) {
 	req.MemberID, req.InstanceID, req.Generation = e.caller(g)
 	e.recall()
 	e.send(req)
+	if e.transactions != nil {
+		e.overtake(nil)
+	}
 }
 
 func (e *episode) offsetDelete(v int16, g groupState) {

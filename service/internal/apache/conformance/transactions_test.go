@@ -793,7 +793,7 @@ func init() {
 	overtaking := func(key kmsg.Key) func(*episode, int16) {
 		return func(e *episode, v int16) {
 			calmly(key)(e, v)
-			if e.overtake(nil) && key != kmsg.OffsetCommit {
+			if e.overtake(nil) {
 				e.compareOffsets(true, "overtaken")
 			}
 		}
@@ -844,7 +844,7 @@ func init() {
 		}},
 		kmsg.JoinGroup:     {1, calmly(kmsg.JoinGroup)},
 		kmsg.LeaveGroup:    {1, rarely(2, calmly(kmsg.LeaveGroup))},
-		kmsg.OffsetCommit:  {2, overtaking(kmsg.OffsetCommit)},
+		kmsg.OffsetCommit:  {2, calmly(kmsg.OffsetCommit)},
 		kmsg.OffsetDelete:  {1, rarely(3, overtaking(kmsg.OffsetDelete))},
 		kmsg.DeleteGroups:  {1, rarely(3, overtaking(kmsg.DeleteGroups))},
 		kmsg.DeleteRecords: {1, rarely(3, (*episode).deleteDuring)},
