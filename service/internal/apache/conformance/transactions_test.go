@@ -607,10 +607,16 @@ func (e *episode) wearOut(p *transactor, raise func(*episode, *transactor)) {
 	const nearlyLast = 1<<15 - 6
 	req := &kmsg.InitProducerIDRequest{TransactionalID: &p.TransactionalID, TransactionTimeoutMillis: maxTimeout}
 	for _, s := range e.sides {
+		conn := dial(e.t, s.plain)
 		for epoch := p.ProducerEpoch; epoch < nearlyLast; {
-			resp := ask[*kmsg.InitProducerIDResponse](e.t, s.conn("probe"), req)
+			resp := ask[*kmsg.InitProducerIDResponse](e.t, conn, req)
 			require.Zero(e.t, resp.ErrorCode)
 			epoch = resp.ProducerEpoch
+		}
+	}
+	for _, s := range e.sides { // on a slow machine, the servers have closed them as idle
+		for name := range s.conns {
+			s.hangUp(name)
 		}
 	}
 	e.lookAt(p)
