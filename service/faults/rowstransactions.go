@@ -333,7 +333,8 @@ func (m *market) judge(reader string, got []string, c *client.Client, due time.D
 	if !maps.Equal(stored, newest) {
 		anomalies = append(anomalies, fmt.Sprintf("the groups have the offsets of the transactions %v, want %v", stored, newest))
 	}
-	m.r.bar(len(anomalies) == 0 && whole > 0, "%s has %d whole transactions of %d, with their offsets: %d anomalies", reader, whole, len(m.deals), len(anomalies))
+	m.r.bar(len(anomalies) == 0 && whole > 0, "%s has %d whole transactions of %d, with their offsets: %d anomalies",
+		reader, whole, len(m.deals), len(anomalies))
 	for _, anomaly := range anomalies[:min(len(anomalies), 10)] {
 		m.r.figure("%s", anomaly)
 	}
