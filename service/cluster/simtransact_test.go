@@ -30,7 +30,7 @@ var transactionKinds = []string{
 	"markers repeated", "markers with children", "offsets of transactions read", "aborted batches skipped", "readers held back",
 	"aborted records compacted", "markers compacted", "trims", "snapshots of a partition", "snapshots of the meta log",
 	"power losses of all", "kills", "splits", "lags", "replicas removed", "damage found", "servers that became a cluster",
-	"batches refused by a stale leader", "forced promotions", "orphans ended", "producers fenced by force",
+	"batches refused by a stale leader", "forced promotions", "producers fenced by force",
 	"restores", "restores to a time", "transactions restored", "commits undone by a restore", "short partitions",
 }
 
@@ -61,6 +61,9 @@ func planTransactions(s *sim) {
 	case n < 1: // the index of aborts gets a second level
 		p.servers, p.transactors, p.length, p.think, p.abortsOften = 1, 3, time.Second, 20*ms, true
 		p.syncTime, p.faultEvery = ms/2, 2*time.Second
+	case n < 7: // compaction races with the backup
+		p.servers, p.compacts, p.backups, p.transactors, p.length, p.think = 1, true, true, 3, 500*ms, 50*ms
+		p.syncTime, p.faultEvery, p.padding, p.tombstoneLife = ms/2, time.Second, 20, oneOf[uint64](s, 0, 1, 100)
 	case n < 100:
 		p.servers = 1
 	case n < 108:
