@@ -27,4 +27,4 @@ trap 'rm -rf "$work"' EXIT
 
 javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$kafka/*" -d "$work" testdata/*.java
 # The tests often wait for timers, so more of them run at once than there are processors.
-APACHE_CLASSPATH="$work:$kafka/*" APACHE_CONNECTORS="$work:$connectors/*" go test ./... -count=1 -parallel 8 "$@"
+APACHE_CLASSPATH="$work:$kafka/*" APACHE_CONNECTORS="$work:$connectors/*" go test ./... -count=1 -parallel 8 -timeout 30m "$@"
