@@ -43,9 +43,11 @@ stop() {
 }
 
 # suite runs the test. A cached result would say nothing about the server, so -count=1 forbids one.
+# TestClient_Produce runs first and alone, and makes the suite ask for the server's versions. Without it,
+# TestGroupSimple may look at the answer too early, and skip KIP-848.
 suite() {
 	KGO_SEEDS=$address KGO_TEST_RF=$servers KGO_TEST_MAX_TOPIC_PARTS=3 KGO_TEST_RECORDS=50000 KGO_TEST_CHAOS=$1 \
-		go test -count=1 -v -run 'TestGroupETL|TestGroupSimple|TestTxnEtl' github.com/twmb/franz-go/pkg/kgo >"$work/test.log" 2>&1
+		go test -count=1 -v -run 'TestClient_Produce$|TestGroupETL|TestGroupSimple|TestTxnEtl' github.com/twmb/franz-go/pkg/kgo >"$work/test.log" 2>&1
 }
 
 subtests() { grep -c -e "--- $1: Test.*/" "$work/test.log" || true; }
