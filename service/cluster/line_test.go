@@ -16,7 +16,9 @@ import (
 )
 
 func (s *station) callOnLine(to *station) error {
-	_, err := s.Call(s.ctx, to.peer, &pb.PeerRequest{Request: &pb.PeerRequest_Transaction{Transaction: new(pb.TransactionCall)}})
+	ctx, cancel := context.WithTimeout(s.ctx, 5*time.Second) // well below the time after which a line is idle
+	defer cancel()
+	_, err := s.Call(ctx, to.peer, &pb.PeerRequest{Request: &pb.PeerRequest_Transaction{Transaction: new(pb.TransactionCall)}})
 	return err
 }
 
