@@ -29,7 +29,7 @@ func TestWhatIsNotSupportedGetsKafkasOwnError(t *testing.T) {
 	w.send(&kmsg.ApiVersionsRequest{Version: 5})
 	versions := w.receive(&kmsg.ApiVersionsRequest{}).(*kmsg.ApiVersionsResponse)
 	requireCode(t, kerr.UnsupportedVersion, versions.ErrorCode)
-	require.Equal(t, w.ask(new(kmsg.ApiVersionsRequest)).(*kmsg.ApiVersionsResponse).ApiKeys, versions.ApiKeys)
+	require.Equal(t, []kmsg.ApiVersionsResponseApiKey{{ApiKey: kmsg.ApiVersions.Int16(), MaxVersion: 4}}, versions.ApiKeys)
 
 	requireCode(t, kerr.UnsupportedVersion, w.ask(new(kmsg.ShareGroupHeartbeatRequest)).(*kmsg.ShareGroupHeartbeatResponse).ErrorCode)
 

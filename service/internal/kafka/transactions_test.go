@@ -394,6 +394,16 @@ func TestATransactionThatLacksItsFirstBatchDoesNotGoOn(t *testing.T) {
 	require.Equal(t, kerr.OutOfOrderSequenceNumber, p.tryWrite("default", "second"))
 }
 
+func TestFranzLearnsOfKIP890FromItsFirstConnection(t *testing.T) {
+	r := simulate(t)
+	k := r.franz(kgo.TransactionalID("app"))
+	require.NoError(t, k.Ping(r.ctx))
+	require.NoError(t, k.BeginTransaction())
+	require.NoError(t, k.ProduceSync(r.ctx, &kgo.Record{Topic: "default"}).FirstErr())
+	require.NoError(t, k.EndTransaction(r.ctx, kgo.TryCommit))
+	require.EqualValues(t, 1, r.dial().describeTransaction("app").ProducerEpoch, "the commit raises the epoch")
+}
+
 func TestFranzCopiesExactlyOnceWhileMembersRestart(t *testing.T) {
 	const records = 300
 	c := startTrio(t, 3)

@@ -69,8 +69,10 @@ func listAPIs(version int16) *kmsg.ApiVersionsResponse {
 // refuseVersion handles a request outside the table, without decoding it. If its response has no
 // field for an error, the connection ends, as it does with Kafka.
 func refuseVersion(t *turn, c *caller.Caller, key kmsg.Key, version int16) error {
-	if key == kmsg.ApiVersions { // the client tries again with a version from this list
+	if key == kmsg.ApiVersions {
+		// With only this API in the list, the client tries again. franz-go would settle for a whole list, which has no features.
 		resp := listAPIs(0)
+		resp.ApiKeys = slices.DeleteFunc(resp.ApiKeys, func(api kmsg.ApiVersionsResponseApiKey) bool { return api.ApiKey != key.Int16() })
 		resp.ErrorCode = kerr.UnsupportedVersion.Code
 		t.refuse(resp)
 		return nil

@@ -19,7 +19,7 @@ var accepted = []exception{
 
 	// Tidemark has no controller.
 	{"ApiVersions", `.* \.ApiKeys\[\d+\](: .* \| absent|\.MaxVersion: .*)`, "it serves fewer APIs and versions"},
-	{"ApiVersions", `.* \.\w+Features\[(.*: .* \| absent|metadata.version\]\..*)`, "its only features are group.version, and the metadata.version of Kafka 4.0"},
+	{"ApiVersions", `.* \.\w+Features\[(.*: .* \| absent|metadata.version\]\..*)`, "its only features are group.version, transaction.version, and the metadata.version of Kafka 4.0"},
 	{"Metadata DescribeCluster DescribeGroups ConsumerGroupDescribe", `.*AuthorizedOperations: (8096 \| 5536|3400 \| 328)`, "nobody may alter the cluster's configs or act as a broker, and groups have no configs"},
 	{"AlterClientQuotas", `.*ErrorCode: \w+ \| INVALID_REQUEST`, "its quotas are flags"},
 	{"AlterUserSCRAMCredentials", `.*ErrorCode: \w+ \| POLICY_VIOLATION`, "its users are in the tokens file"},
