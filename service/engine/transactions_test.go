@@ -586,6 +586,8 @@ func TestALogWithoutTransactionsIsStoredAsBefore(t *testing.T) {
 		r.put(batchAt(0, 1), by(7, 0, 0))
 		state, _ := r.meta.Snapshot()
 		require.Nil(t, state.Transactors)
+		_, err := r.transactions.Init(ctx, TransactionStart{Producer: TransactionProducer{Name: "x"}, Timeout: time.Hour})
+		requireRefusal(t, TransactionBadTimeout, err)
 		require.Zero(t, r.Identity().Level)
 		before := r.log().CommittedState()
 

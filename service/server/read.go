@@ -59,7 +59,8 @@ type reading struct {
 // for the next answer.
 func (r *reading) fill() error {
 	bounds, err := r.partition.Bounds()
-	if r.full = r.cursor.Offset() >= r.stopAt; err != nil || r.full || r.cursor.Offset() >= r.end(bounds) {
+	r.full = r.cursor.Offset() >= r.stopAt
+	if err != nil || r.full || r.cursor.Offset() >= r.end(bounds) {
 		return err
 	}
 	c := r.call

@@ -59,7 +59,7 @@ func New(life context.Context, config Config) *Coordinator {
 // Init fences the earlier producers of a transactional id, aborts their transaction, and returns the new producer.
 func (c *Coordinator) Init(ctx context.Context, s transactors.Start) (next transactors.Producer, err error) {
 	s.Principal = catalog.StoredPrincipal(s.Principal)
-	if err := cmp.Or(transactors.CheckName(s.Name), c.checkLeads()); err != nil {
+	if err := cmp.Or(transactors.CheckStart(s), c.checkLeads()); err != nil {
 		return next, err
 	}
 	if err := c.config.UseLevel(); err != nil {

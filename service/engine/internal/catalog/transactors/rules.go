@@ -19,15 +19,23 @@ type Start struct {
 	Timeout   time.Duration // of each transaction
 }
 
+// CheckStart refuses a request that is invalid in any state.
+func CheckStart(s Start) error {
+	if err := CheckName(s.Name); err != nil {
+		return err
+	}
+	if s.Timeout <= 0 || s.Timeout > MaxTimeout {
+		return BadTimeout.err(s.Name, fmt.Sprintf("transaction.timeout.ms is %d, want 1 to %d",
+			s.Timeout.Milliseconds(), MaxTimeout.Milliseconds()))
+	}
+	return nil
+}
+
 // Init fences the earlier producers of an id, and returns the new one. If a transaction is ongoing,
 // Init aborts it, and refuses with Ending.
 func (d *Draft) Init(s Start) (Producer, error) {
-	if err := CheckName(s.Name); err != nil {
+	if err := CheckStart(s); err != nil {
 		return Producer{}, err
-	}
-	if s.Timeout <= 0 || s.Timeout > MaxTimeout {
-		return Producer{}, BadTimeout.err(s.Name, fmt.Sprintf("transaction.timeout.ms is %d, want 1 to %d",
-			s.Timeout.Milliseconds(), MaxTimeout.Milliseconds()))
 	}
 	old := d.find(s.Name)
 	next := &pb.Transactor{Name: s.Name, Principal: s.Principal, TimeoutMs: uint32(s.Timeout.Milliseconds()), UsedMs: d.now.UnixMilli()}
