@@ -145,3 +145,23 @@ func TestARestoreCompactsNoAbortedRecordIntoALimitedLog(t *testing.T) {
 		n.shows("a", "k=1 p")
 	})
 }
+
+func TestEncryptedTransactionsSurviveAPowerLossAndARestore(t *testing.T) {
+	withVault(t, nil, func(r *rig, v *vault) {
+		r.useKeys(1)
+		r.restart()
+		x := r.app("secret-id").write("a", "kept").offer("a/0=1").commit()
+		for range 20 {
+			x.write("a", "aborted").abort()
+		}
+		x.write("a", "open")
+		r.losePower()
+		require.Equal(t, "kept", r.committed("a"))
+		require.Empty(t, filesWith(t, r.disk, "data", "secret-id"))
+
+		v.run()
+		restored, _ := v.restore(RestoreOptions{Codec: r.options.Codec})
+		restored.shows("a", "kept")
+		restored.hasOffsets("g: a/0=1")
+	})
+}
