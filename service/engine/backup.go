@@ -25,7 +25,7 @@ func (e *Engine) ReadBackup(ctx context.Context, req *pb.ReadBackupRequest) (*pb
 	if e.member != nil {
 		others = e.member
 	}
-	return export.Read(ctx, e.logs, others, req, began, cmp.Or(e.pieceSize, e.options.BackupPieceSize, backup.PieceSize))
+	return export.Read(ctx, e.logs, others, req, began, cmp.Or(e.options.BackupPieceSize, backup.PieceSize))
 }
 
 // The fields of these types are documented where they are declared.

@@ -47,7 +47,7 @@ func vaultOf(r *rig) *vault {
 		if v.between != nil {
 			v.between()
 		}
-		v.from.pieceSize = 500
+		v.from.Engine.options.BackupPieceSize = 500
 		return v.from.ReadBackup(ctx, req)
 	}
 	return v

@@ -112,8 +112,6 @@ type Engine struct {
 
 	transactions *Transactions
 
-	pieceSize int // see tuning
-
 	// Open sets these for a single server, or for a member.
 	mode   mode
 	roster roster
@@ -149,7 +147,6 @@ type tuning struct {
 	snapshotEvery int // commands of the meta log
 	maxKeys       int // of a compaction
 	chunkSize     int // bytes, in a copy of runs
-	pieceSize     int // bytes, in a backup
 	sharing       journal.Sharing
 }
 
@@ -166,7 +163,7 @@ func open(options Options, t tuning) (_ *Engine, err error) {
 	options.CompactionShare = cmp.Or(options.CompactionShare, 0.125)
 	stepped := options.Cluster != nil && options.Cluster.Stepped
 	ctx, stop := context.WithCancel(context.Background())
-	e := &Engine{options: options, pieceSize: t.pieceSize, meta: catalog.New(t.snapshotEvery), stop: stop, dir: storage.New(storage.Options{
+	e := &Engine{options: options, meta: catalog.New(t.snapshotEvery), stop: stop, dir: storage.New(storage.Options{
 		Path: options.Dir, Name: options.Name, Memory: options.Memory, Reserve: options.Reserve, ReservePercent: options.ReservePercent,
 		Codec: options.Codec, Logger: options.Logger, Disk: (*storage.Disk)(options.Disk), Stepped: stepped, Sharing: t.sharing,
 	})}
