@@ -121,6 +121,41 @@ func TestACommitThatHasTimedOutIsNotAbortedAfterAll(t *testing.T) {
 	})
 }
 
+func TestATransactionEndsWhenAllMembersHaveOnlyTheirReserves(t *testing.T) {
+	withMachines(t, []int64{smallDisk, smallDisk, smallDisk}, func(f *fleet, all []*machine) {
+		all[0].create("big", nil)
+		x, y := f.app("x").write("a", "x").offer("a/0=1"), f.app("y").write("a", "y")
+		requireReason(t, reason.NoSpace, f.flood("big", 1, smallDisk))
+
+		x.commit()
+		y.abort()
+		f.show("a", "x")
+		f.coordinator().hasOffsets("g: a/0=1")
+	})
+}
+
+func TestACommitThatFullDisksHaveRefusedWorksOnceThereIsRoom(t *testing.T) {
+	withMachines(t, []int64{smallDisk, smallDisk, smallDisk}, func(f *fleet, all []*machine) {
+		all[0].create("b", nil)
+		all[0].create("big", nil)
+		x := f.app("x").write("a", "x1").write("b", "x2").offer("a/0=1")
+		require.NoError(t, f.flood("big", 1, 3<<20))
+		for _, m := range all {
+			m.stuff()
+		}
+		time.Sleep(3 * TickEvery)
+		requireReason(t, reason.NoSpace, x.end(x.ending(true)))
+		require.Equal(t, "Ongoing", x.state())
+		require.Empty(t, f.leader().committed("a"))
+
+		require.NoError(t, all[0].DeleteLog("big"))
+		f.await("the commit", func() bool { return x.end(x.ending(true)) == nil })
+		f.show("a", "x1")
+		f.show("b", "x2")
+		f.coordinator().hasOffsets("g: a/0=1")
+	})
+}
+
 func TestAReplicaThatHasMissedAMarkerGetsOnlyCommittedRecordsFromTheRuns(t *testing.T) {
 	withTunedFleet(t, 3, tuning{}, compacting(), func(f *fleet) {
 		a, c := f.nodes[0], f.nodes[2]
