@@ -543,6 +543,27 @@ func TestATransactionEndsWhenOnlyTheReserveIsLeft(t *testing.T) {
 	})
 }
 
+func TestAPendingOffsetThatShrinksMakesNoRoomInFullGroups(t *testing.T) {
+	r := simulated(t, &pb.LogConfig{Partitions: 2})
+	offset := func(partition uint32, metadata int) *pb.GroupOffset {
+		return &pb.GroupOffset{Log: "a", Partition: partition, Offset: 1, Metadata: strings.Repeat("m", metadata)}
+	}
+	require.NoError(t, r.CommitOffsets("g", []*pb.GroupOffset{offset(0, 4000)}))
+	require.NoError(t, r.SetMembership("h", bulky(0)))
+	require.NoError(t, r.SetMembership("i", bulky(10<<20)))
+	require.NoError(t, r.SetMembership("h", bulky(9<<20)))
+	x := r.app("x")
+	offer := func(offsets ...*pb.GroupOffset) error {
+		return r.transactions.AddOffsets(ctx, x.TransactionProducer, TransactionOffsets{Group: "g", Offsets: offsets})
+	}
+
+	requireReason(t, reason.TooLarge, offer(offset(0, 0), offset(1, 3000)))
+	require.NoError(t, offer(offset(0, 10)))
+	x.commit()
+	require.Len(t, r.Group("g").Offsets, 1)
+	require.Len(t, r.Group("g").Offsets[0].Metadata, 10)
+}
+
 func TestAnOperatorAbortsATransactionAndFencesItsProducer(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		r.create("b", nil)

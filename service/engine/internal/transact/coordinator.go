@@ -107,7 +107,7 @@ func (c *Coordinator) AddOffsets(ctx context.Context, p transactors.Producer, o 
 	commit.For(c.table.Find(p.Name).GetPrincipal())
 	pending := &pb.PendingOffsets{Group: o.Group, Offsets: commit.Command.GetCommitOffsets().Offsets}
 	return c.runAfterMarkers(ctx, p.Name, func(d *transactors.Draft, groups *consumers.Draft) error {
-		if err := groups.Check(commit, findLog); err != nil {
+		if err := groups.CheckPending(commit, findLog); err != nil {
 			return err
 		}
 		return d.Add(p, transactors.Addition{Offsets: pending, GroupIsAdded: o.GroupIsAdded})

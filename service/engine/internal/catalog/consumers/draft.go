@@ -1,6 +1,8 @@
 package consumers
 
 import (
+	"slices"
+
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/share"
@@ -26,9 +28,21 @@ func (d *Draft) Stage(c *Change, findLog FindLog) (changed bool, err error) {
 	return changed, nil
 }
 
-// Check is Stage for a change that is not due yet. It leaves the draft as it is.
-func (d *Draft) Check(c *Change, findLog FindLog) error {
-	_, err := d.outcome(c, findLog)
+// CheckPending checks a commit of offsets that is not due yet. It leaves the draft as it is.
+//
+// An offset that shrinks makes no room for another, since many pending commits could count on the same
+// bytes. So the groups exceed their limits by at most the offsets that can be pending at one time.
+func (d *Draft) CheckPending(c *Change, findLog FindLog) error {
+	stored := d.find(c.Group).GetOffsets()
+	growing := &pb.CommitOffsetsRequest{Group: c.Group}
+	for _, o := range c.Command.GetCommitOffsets().GetOffsets() {
+		i, found := slices.BinarySearchFunc(stored, o, byPartition)
+		if !found || len(o.Metadata) > len(stored[i].Metadata) {
+			growing.Offsets = append(growing.Offsets, o)
+		}
+	}
+	command := &pb.Command{Command: &pb.Command_CommitOffsets{CommitOffsets: growing}, Principal: c.Command.Principal}
+	_, err := d.outcome(&Change{Group: c.Group, Command: command, logIDs: c.logIDs}, findLog)
 	return err
 }
 
