@@ -34,7 +34,7 @@ func TestARestoreKeepsOnlyTheTransactionsThatItsCatalogHasCommitted(t *testing.T
 
 		n, result := v.restore(RestoreOptions{})
 		require.Empty(t, result.Short)
-		require.Equal(t, 4, result.Aborted)
+		require.Equal(t, 2, result.Aborted, "each has two partitions")
 		for range 2 {
 			n.shows("a", "kept")
 			n.shows("b", "kept")

@@ -213,8 +213,7 @@ func (c *restoreCommand) describe(t *tool, r engine.Restored) string {
 		text += fmt.Sprintf("That is %v before the time of --at. The backup has no later point of this server.\n", c.At.time.Sub(r.AsOf).Round(time.Millisecond))
 	}
 	if r.Aborted > 0 {
-		text += fmt.Sprintf("It has aborted %s that had no outcome yet at that time. A transaction counts once for each of its partitions.\n",
-			count(uint64(r.Aborted), "transaction"))
+		text += fmt.Sprintf("It has aborted %s that had no outcome yet at that time.\n", count(uint64(r.Aborted), "transaction"))
 	}
 	if len(r.Short) > 0 {
 		text += fmt.Sprintf("\nIn %s, later records may be MISSING:\n", count(uint64(len(r.Short)), "partition"))

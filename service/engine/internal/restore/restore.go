@@ -59,7 +59,7 @@ type Result struct {
 	Oversized   []string `json:"oversized,omitempty"`     // the logs with records beyond their retention_bytes
 	OwnedByRoot bool     `json:"owned_by_root,omitempty"` // a server of another user cannot open the files
 
-	// Aborted counts the transactions that the restore has aborted, once for each partition. They were not decided at the point.
+	// Aborted counts the transactions that the restore has aborted. They were not decided at the point.
 	Aborted int `json:"aborted,omitempty"`
 
 	// Older is the end of an older series that may have more of an unreadable partition. It is zero if there is none.
@@ -388,14 +388,24 @@ func (r *restoring) settleTransactors() {
 	}
 }
 
+// countUndone returns the number of transactions that the restore has aborted.
+func (r *restoring) countUndone() int {
+	var numbers []uint64
+	for _, t := range r.targets {
+		numbers = append(numbers, t.transactions.undone...)
+	}
+	slices.Sort(numbers)
+	return len(slices.Compact(numbers))
+}
+
 func (r *restoring) result() Result {
 	result := Result{ServerID: r.dir.Identity().ServerID, AsOf: time.UnixMilli(r.asOf).UTC(), Logs: len(r.catalog.Logs), Groups: len(r.catalog.Groups)}
+	result.Aborted = r.countUndone()
 	for _, c := range r.catalog.Logs {
 		expired, oversized := false, false
 		for n := range c.Config.Partitions {
 			t := r.targets[backup.Partition{Log: c.LogId, N: n}]
 			result.Offsets += t.next - t.at.GetStart()
-			result.Aborted += t.transactions.undone
 			if t.short == "" && t.transactions.isTorn {
 				t.short = merged
 			}

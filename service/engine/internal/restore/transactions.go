@@ -23,9 +23,9 @@ type settling struct {
 	lastBatch     map[uint64]uint64      // by producer: the offset of the last batch of its open transaction
 	lastCompacted uint64                 // the offset of the last compacted entry below wholeBelow
 
-	highest uint64 // of all numbers in the entries
-	undone  int    // the transactions that are aborted only here
-	isTorn  bool   // compaction has merged one of those
+	highest uint64   // of all numbers in the entries
+	undone  []uint64 // the numbers of the transactions that only the restore aborts
+	isTorn  bool     // compaction has merged one of those
 }
 
 func newSettling(point transactors.Point, at *pb.BackupPosition) settling {
@@ -56,7 +56,7 @@ func (s *settling) settle(lsn wal.LSN, e entry.Entry) entry.Entry {
 	} else {
 		m := e.Marker()
 		if m.Commit && !isDecided {
-			s.undo(&m, e.Base)
+			s.undo(e.Transaction, &m, e.Base)
 		}
 		e = s.withLinks(e, m)
 	}
@@ -71,11 +71,11 @@ func (s *settling) noteBatch(h entry.Header) {
 	s.lastBatch[h.Producer.ID] = h.Base
 }
 
-// undo turns the marker at an offset into an abort.
-func (s *settling) undo(m *entry.Marker, offset uint64) {
+// undo turns the marker of a transaction, at an offset, into an abort.
+func (s *settling) undo(number uint64, m *entry.Marker, offset uint64) {
 	m.Commit = false
 	if m.First < offset {
-		s.undone++
+		s.undone = append(s.undone, number)
 		s.isTorn = s.isTorn || m.First < s.mergedBelow
 	}
 }
@@ -106,7 +106,7 @@ func (s *settling) end(lsn wal.LSN, offset uint64, open committed.Open) entry.En
 	case isEnding:
 		m.Commit = commit
 	case !s.point.HasDecided(open.Number):
-		s.undo(&m, offset)
+		s.undo(open.Number, &m, offset)
 	default: // it had its marker. Compaction drops that of a commit, and the backup may have missed any
 		m.Commit = s.isWhole && s.lastCompacted > s.lastBatch[open.Producer.ID]
 	}
