@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -83,7 +84,10 @@ func (a api) AbortTransaction(ctx context.Context, req *pb.AbortTransactionReque
 
 // describeTransaction leaves out the logs and the groups to which the caller has no right.
 func (a api) describeTransaction(c *call, t *pb.Transactor) *pb.TransactionInfo {
-	info := &pb.TransactionInfo{TransactionalId: t.Name, State: engine.TransactionState(t), TimeoutMs: t.TimeoutMs, UsedMs: t.UsedMs}
+	info := &pb.TransactionInfo{
+		TransactionalId: t.Name, ProducerId: strconv.FormatUint(t.Producer.GetId(), 10),
+		State: engine.TransactionState(t), TimeoutMs: t.TimeoutMs, UsedMs: t.UsedMs,
+	}
 	switch t.State {
 	case pb.Transactor_ONGOING, pb.Transactor_PREPARE_COMMIT, pb.Transactor_PREPARE_ABORT:
 		info.AgeMs = new(uint64(ageOf(t).Milliseconds()))

@@ -46,11 +46,21 @@ func (c *listTransactionsCommand) Run(t *tool) error {
 			return nil
 		case len(all) > 0:
 			return t.put(nil, "%s", c.table(all))
-		case c.All:
-			return t.put(nil, "No transactional ids.")
 		}
-		return t.put(nil, "No open transactions.")
+		return t.put(nil, "%s", c.nothingFound())
 	})
+}
+
+// nothingFound names the filters, since an operator may have come here from an alert.
+func (c *listTransactionsCommand) nothingFound() string {
+	text := "No open transactions"
+	if c.All {
+		text = "No transactional ids"
+	}
+	if c.Prefix != "" {
+		text += fmt.Sprintf(" with the prefix %q", c.Prefix)
+	}
+	return text + `. An ACL hides the ids for which you lack the action "transaction".`
 }
 
 func (c *listTransactionsCommand) table(all []*client.TransactionInfo) string {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"regexp"
 	"testing"
 	"time"
@@ -34,7 +35,7 @@ func fillWithTransactions(t *testing.T, s *servertest.Server) *kgo.Client {
 	return open
 }
 
-var unsteadyInTransactions = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z|(Ongoing +)[\dm]+s|((?:age|used|time)_ms":|producer |"id":)\d+`)
+var unsteadyInTransactions = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z|(Ongoing +)[\dm]+s|((?:age|used|time)_ms":|producer |"id":|"producer_id":")\d+`)
 
 func TestTransactionsLookAsTheGoldenFileSays(t *testing.T) {
 	s := connect(t)
@@ -49,6 +50,7 @@ func TestTransactionsLookAsTheGoldenFileSays(t *testing.T) {
 	session += transcript(`transactions
 		transactions list --prefix s --json
 		transactions list --all --prefix g
+		transactions list --prefix g
 		read --values
 		read --values --from 6
 		read --values --uncommitted
@@ -77,6 +79,14 @@ func TestTransactionsLookAsTheGoldenFileSays(t *testing.T) {
 	session = unsteadyInTransactions.ReplaceAllString(session, "$1$2*")
 	golden(t, "transactions.txt", regexp.MustCompile(`\* +`).ReplaceAllString(session, "*  "))
 	require.Error(t, open.EndTransaction(t.Context(), kgo.TryCommit))
+}
+
+func TestTheListHasTheProducerThatVerifyNames(t *testing.T) {
+	s := connect(t)
+	id, _, err := begin(t, s, "slow", "open").ProducerID(t.Context())
+	require.NoError(t, err)
+	require.Contains(t, transcript("verify "+s.Options.Engine.Dir), fmt.Sprintf("producer %d has a transaction", id))
+	require.Contains(t, transcript("transactions --json"), fmt.Sprintf(`"producer_id":"%d"`, id))
 }
 
 func TestTailGoesOnWhenTheTransactionCommits(t *testing.T) {

@@ -1980,12 +1980,13 @@ func (x *TransactionList) GetTransactions() []*TransactionInfo {
 type TransactionInfo struct {
 	state           protoimpl.MessageState  `protogen:"open.v1"`
 	TransactionalId string                  `protobuf:"bytes,1,opt,name=transactional_id,json=transactionalId,proto3" json:"transactional_id,omitempty"`
-	State           string                  `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`                           // Kafka's: Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit or CompleteAbort
-	AgeMs           *uint64                 `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3,oneof" json:"age_ms,omitempty"`       // only if it is unfinished: the time since it began
-	TimeoutMs       uint32                  `protobuf:"varint,4,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"` // at this age, the coordinator aborts an ongoing transaction
-	Partitions      []*TransactionPartition `protobuf:"bytes,5,rep,name=partitions,proto3" json:"partitions,omitempty"`                 // while it is unfinished
-	Groups          []string                `protobuf:"bytes,6,rep,name=groups,proto3" json:"groups,omitempty"`                         // while it is ongoing: those for which it commits offsets
-	UsedMs          int64                   `protobuf:"zigzag64,7,opt,name=used_ms,json=usedMs,proto3" json:"used_ms,omitempty"`        // the last change; ms since 1970
+	State           string                  `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`                             // Kafka's: Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit or CompleteAbort
+	AgeMs           *uint64                 `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3,oneof" json:"age_ms,omitempty"`         // only if it is unfinished: the time since it began
+	TimeoutMs       uint32                  `protobuf:"varint,4,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`   // at this age, the coordinator aborts an ongoing transaction
+	Partitions      []*TransactionPartition `protobuf:"bytes,5,rep,name=partitions,proto3" json:"partitions,omitempty"`                   // while it is unfinished
+	Groups          []string                `protobuf:"bytes,6,rep,name=groups,proto3" json:"groups,omitempty"`                           // while it is ongoing: those for which it commits offsets
+	UsedMs          int64                   `protobuf:"zigzag64,7,opt,name=used_ms,json=usedMs,proto3" json:"used_ms,omitempty"`          // the last change; ms since 1970
+	ProducerId      string                  `protobuf:"bytes,8,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"` // in decimal, as Kafka's tools and tidemark verify show it
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2067,6 +2068,13 @@ func (x *TransactionInfo) GetUsedMs() int64 {
 		return x.UsedMs
 	}
 	return 0
+}
+
+func (x *TransactionInfo) GetProducerId() string {
+	if x != nil {
+		return x.ProducerId
+	}
+	return ""
 }
 
 type TransactionPartition struct {
@@ -3417,7 +3425,7 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x17AbortTransactionRequest\x12)\n" +
 	"\x10transactional_id\x18\x01 \x01(\tR\x0ftransactionalId\"T\n" +
 	"\x0fTransactionList\x12A\n" +
-	"\ftransactions\x18\x01 \x03(\v2\x1d.commitlog.v1.TransactionInfoR\ftransactions\"\x8d\x02\n" +
+	"\ftransactions\x18\x01 \x03(\v2\x1d.commitlog.v1.TransactionInfoR\ftransactions\"\xae\x02\n" +
 	"\x0fTransactionInfo\x12)\n" +
 	"\x10transactional_id\x18\x01 \x01(\tR\x0ftransactionalId\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1a\n" +
@@ -3428,7 +3436,9 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"partitions\x18\x05 \x03(\v2\".commitlog.v1.TransactionPartitionR\n" +
 	"partitions\x12\x16\n" +
 	"\x06groups\x18\x06 \x03(\tR\x06groups\x12\x17\n" +
-	"\aused_ms\x18\a \x01(\x12R\x06usedMsB\t\n" +
+	"\aused_ms\x18\a \x01(\x12R\x06usedMs\x12\x1f\n" +
+	"\vproducer_id\x18\b \x01(\tR\n" +
+	"producerIdB\t\n" +
 	"\a_age_ms\"F\n" +
 	"\x14TransactionPartition\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
