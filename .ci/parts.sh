@@ -246,7 +246,7 @@ with_kafka() {
 
 long_conformance() {
 	need_java
-	TEST_SCALE=long service/internal/apache/run.sh -run AnswersEqualKafkas -timeout 0 -v
+	TEST_SCALE=long PACKAGE=./conformance service/internal/apache/run.sh -run AnswersEqualKafkas -timeout 0 -v
 }
 
 # rig ARGUMENT... runs the fault rig. Its row "upgrade" begins once with each release that has a server.

@@ -3,6 +3,8 @@
 #
 #	service/internal/apache/run.sh [arguments of go test]
 #
+# PACKAGE=./conformance chooses one package.
+#
 # The first run installs Kafka from Maven Central into the user's cache. Without a JDK 17 or later,
 # or without Maven, the script skips. With CI=true it then fails.
 set -euo pipefail
@@ -27,4 +29,4 @@ trap 'rm -rf "$work"' EXIT
 
 javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$kafka/*" -d "$work" testdata/*.java
 # The tests often wait for timers, so more of them run at once than there are processors.
-APACHE_CLASSPATH="$work:$kafka/*" APACHE_CONNECTORS="$work:$connectors/*" go test ./... -count=1 -parallel 8 -timeout 30m "$@"
+APACHE_CLASSPATH="$work:$kafka/*" APACHE_CONNECTORS="$work:$connectors/*" go test "${PACKAGE:-./...}" -count=1 -parallel 8 -timeout 30m "$@"
