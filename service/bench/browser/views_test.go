@@ -154,6 +154,7 @@ func TestPageTakesManyLogsHugeOffsetsAndAHugeRecord(t *testing.T) {
 	for path, answer := range map[string]string{
 		"/v1/logs":             `{"logs":[` + strings.Join(logs, ",") + "]}",
 		"/v1/groups":           fmt.Sprintf(`{"groups":[{"group":"g","partitions":[{"log":"old","partition":0,"lag":%d}]}]}`, offset),
+		"/v1/transactions":     `{"transactions":[]}`,
 		"/v1/logs/old/offsets": fmt.Sprintf(`{"start_offset":%d,"high_watermark":%d}`, offset, offset+2),
 		"/v1/logs/old/tail":    "data: " + record(0, strings.Repeat("x", 16<<20)) + "\n\ndata: " + record(1, lookalike) + "\n\n",
 		"/v1/logs/old/records": fmt.Sprintf(`{"records":[%s],"next_offset":%d,"high_watermark":%[2]d}`, record(1, "last"), offset+2),
