@@ -62,8 +62,15 @@ func TestKillInATrimOnAFullDiskKeepsTheRest(t *testing.T) {
 			r.disk.Fail(waltest.Fault{Err: syscall.ENOSPC, Sticky: true, Match: func(c waltest.Call) bool {
 				return c.Op == waltest.Allocate || named("checkpoint")(c)
 			}})
-			if _, err := r.a().Trim(ctx, 151); reason.Of(err) == reason.NoSpace && !r.disk.Killed() {
-				r.holds(150, 183)
+			_, err := r.a().Trim(ctx, 151)
+			if reason.Of(err) != reason.NoSpace {
+				return
+			}
+			bounds, err := r.a().Bounds()
+			err = errors.Join(err, checkValues(r.a(), 150, 183))
+			if !r.disk.Killed() { // the kill may come during the read, with a call in the background
+				require.NoError(t, err)
+				require.Equal(t, Bounds{Start: 150, HighWatermark: 183, Next: 183, Epoch: r.a().Leader().Epoch}, bounds)
 			}
 		}, func(r *rig) {
 			require.Contains(t, []uint64{0, 150, 151}, r.bounds().Start)
