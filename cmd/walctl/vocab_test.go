@@ -196,8 +196,10 @@ func zero(t *testing.T, fsys vfs.FS, name string, from, to int) {
 	write(t, fsys, name, b)
 }
 
-// golden compares got with the file in testdata.
+// golden compares got with the file in testdata. For invalid UTF-8, encoding/json writes U+FFFD as an
+// escape up to Go 1.26, and as itself from Go 1.27 on. Both mean the same, and the files have the escape.
 func golden(t *testing.T, name, got string) {
+	got = strings.ReplaceAll(got, "\ufffd", `\ufffd`)
 	file := filepath.Join("testdata", name+".golden")
 	if *update {
 		require.NoError(t, os.MkdirAll("testdata", 0o777))
