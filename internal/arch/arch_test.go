@@ -90,10 +90,11 @@ var diagram = []row{
 	{"internal/storetest", "wal/archive"},                              // for tests
 	{"wal/archive", "internal/queuefmt internal/machinefmt wal wal/streams internal/codec internal/streamop wal/internal/source wal/internal/chain recovery segment internal/archivefile internal/vfs"},
 	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/queuefmt internal/owner internal/spin segment internal/vfs"},
-	{"wal/machine", "wal/internal/reserve wal wal/streams wal/internal/commit wal/internal/source internal/machinefmt internal/owner internal/spin segment internal/vfs"},
+	{"wal/machine", "wal/internal/reserve wal/internal/savewatch wal wal/streams wal/internal/commit wal/internal/source internal/machinefmt internal/owner internal/spin segment internal/vfs"},
 	{"wal/journal", "wal wal/internal/commit wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs"},
 	{"wal/streams", "internal/machinefmt wal wal/internal/source internal/owner segment internal/codec internal/streamop internal/spin"},
-	{"wal/waltest", "wal wal/files internal/vfs/memfs internal/vfs"},
+	{"wal/waltest", "wal wal/files wal/internal/savewatch internal/vfs/memfs internal/vfs"},
+	{"wal/internal/savewatch", "wal internal/vfs"},
 	{"wal/files", "internal/vfs"},
 	{"wal", "internal/queuefmt internal/machinefmt wal/internal/source wal/internal/redo internal/owner internal/streamop wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain internal/archivefile internal/codec recovery segment internal/vfs/memfs internal/vfs"},
 	{"wal/internal/reserve", "wal/internal/source wal/internal/commit segment internal/vfs"},

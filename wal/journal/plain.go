@@ -20,6 +20,9 @@ type plainFS struct {
 	journal *Journal
 }
 
+// Base returns the file system below the journal, for package savewatch.
+func (p plainFS) Base() vfs.FS { return p.FS }
+
 // Lock implements [vfs.FS].
 func (p plainFS) Lock(name string) (vfs.LockedDir, error) {
 	lock, err := p.FS.Lock(name)

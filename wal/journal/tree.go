@@ -17,6 +17,9 @@ type tree struct {
 	journal *Journal
 }
 
+// Base returns the file system below the journal, for package savewatch.
+func (t *tree) Base() vfs.FS { return t.journal.options.FS }
+
 // IsRoot spares each new log the syncs above the root. The journal has made those when it was created.
 func (t *tree) IsRoot(dir string) bool { return dir == t.journal.root || t.FS.IsRoot(dir) }
 

@@ -19,6 +19,8 @@ type State[R any] interface {
 
 	// Snapshot returns a function that writes the state as it is now. Calls and views wait for Snapshot, so it
 	// should only copy or freeze the state. The machine calls write exactly once, while Apply goes on. w is buffered.
+	//
+	// write must read no memory that Apply changes. The crash test of package waltest checks that.
 	Snapshot() (write func(w io.Writer) error)
 
 	// Restore fills an empty state with the bytes of a snapshot. r is buffered, and is also an [io.ByteReader].

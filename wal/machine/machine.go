@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/spin"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/savewatch"
 )
 
 // Machine is an open state machine with the state S, whose changes have the result R. Its methods are safe
@@ -17,9 +18,10 @@ type Machine[S, R any] struct {
 	core
 
 	// Set by Open, then read-only.
-	apply func(s S, lsn wal.LSN, record []byte) (R, error)
-	load  func() (S, progress, error)
-	close func() error
+	apply    func(s S, lsn wal.LSN, record []byte) (R, error)
+	snapshot savewatch.Freeze // nil for a Store
+	load     func() (S, progress, error)
+	close    func() error
 
 	state    S         // under core.view
 	requests sync.Pool // of *request[S, R]
@@ -36,6 +38,7 @@ type core struct {
 	disk     *disk                          // nil in a follower
 	freeze   func(lsn wal.LSN) func() error // begins a save; requires view
 	unfollow context.CancelFunc             // nil unless it is a follower
+	hooks    savewatch.Hooks                // nil except in a crash test
 
 	// view guards the state.
 	view struct {
@@ -125,6 +128,9 @@ func (m *core) shutDown() error {
 		_ = m.awaitChange(context.Background()) // only a context fails it
 	}
 	m.mu.Unlock()
+	if m.hooks != nil {
+		m.hooks.Close()
+	}
 	if m.disk != nil {
 		m.disk.leave(m)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"sync"
 
@@ -24,12 +25,17 @@ import (
 func Open[S State[R], R any](name string, empty func() S, opts *Options) (*Machine[S, R], error) {
 	m := new(Machine[S, R])
 	m.apply = func(s S, lsn wal.LSN, record []byte) (R, error) { return s.Apply(lsn, record), nil }
+	m.snapshot = func(wal.LSN) func(io.Writer) error { return m.state.Snapshot() }
 	m.freeze = func(lsn wal.LSN) func() error {
-		write := m.state.Snapshot()
+		write := m.snapshot(lsn)
 		return func() error { return m.writeSnapshot(lsn, write) }
 	}
 	m.load = func() (s S, p progress, err error) {
 		s = empty()
+		if snapshot := m.substitute(); snapshot != nil {
+			p, err = m.skipStored(s)
+			return s, p, errors.Join(err, s.Restore(snapshot))
+		}
 		p, err = m.restore(s.Restore)
 		if err != nil {
 			return s, p, err
@@ -131,6 +137,7 @@ func (m *Machine[S, R]) beginWriting() (err error) {
 	if err != nil {
 		return err
 	}
+	m.watch()
 	if m.adopts() {
 		return m.takeOver()
 	}

@@ -35,12 +35,21 @@ func (m moment) trial(picks []int) trial {
 }
 
 func (x *explorer[E]) explore() error {
-	calm, ok := x.start(plan{})
+	calm, ok := x.start(plan{Mishap: watchedSaves})
 	if !ok {
 		return nil
 	}
 	if err := x.canFail(calm); err != nil {
 		return err
+	}
+	if batches, _ := calm.saves.result(); batches > 0 {
+		if x.findSharing(batches) {
+			return nil
+		}
+		calm, ok = x.start(plan{}) // now saves may run beside Apply
+		if !ok {
+			return nil
+		}
 	}
 	x.cutAll(calm)
 	var plans []plan
@@ -96,6 +105,10 @@ func (x *explorer[E]) canFail(calm *timeline) error {
 
 // suffer runs the work with a trouble, and restarts the engine.
 func (x *explorer[E]) suffer(p plan) {
+	if p.Mishap == lateSave {
+		x.saveLate(p.Target.Nth)
+		return
+	}
 	tl, ok := x.start(p)
 	if !ok {
 		return
@@ -151,6 +164,9 @@ func (x *explorer[E]) live(tl *timeline, h History, work func(E, *Writes) error)
 	t, w := tl.trouble, h.resume()
 	first, hitEarlier := len(tl.moments), t.hit()
 	t.arm(tl.disk, w, first)
+	if t.Mishap == watchedSaves && first == 0 {
+		tl.saves = watchSaves(tl.disk, w, t.plan)
+	}
 	stop := tl.record(tl.disk, w)
 	err := x.process(tl.disk, "Work", func(engine E) error { return work(engine, w) })
 	tl.disk.Heal()

@@ -31,7 +31,7 @@ const replays = 100
 // exactly those bytes, and does not call Work. Use it to debug recovery. A sync that you add to the
 // engine does not change the saved disk: run the whole test for that.
 //
-// If the work itself failed, the file names the trouble and its call. A replay runs the work with
+// If the work itself failed, or a late save of a machine, the file names the trouble. A replay runs the work with
 // that trouble until it fails, at most 100 times, since goroutines may take another order.
 func (f Failure) Save(path string) error {
 	if err := files.OS().MkdirAll(filepath.Dir(path), 0o755); err != nil {

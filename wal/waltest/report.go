@@ -41,7 +41,7 @@ type Failure struct {
 	Count   int     // failures of this kind
 	When    string  // the trouble and the power cuts that led to it
 	History History // the writes at that time
-	Cause   string  // the early step, the loss and the missing sync; empty for a hang, or without a power cut
+	Cause   string  // the early step, the loss and the missing sync; empty for a hang, or if the work itself failed
 
 	image *memfs.Dump
 	plan  plan

@@ -16,6 +16,8 @@ type timeline struct {
 	before  string   // of a recovery: the events that led to it
 	trouble *trouble // nil for a recovery
 	moments []moment
+
+	saves *saveWatcher // only under the plan watchedSaves
 }
 
 // moment is the time just before a call that changes the disk, or the end of a process. It has the

@@ -18,6 +18,11 @@ const (
 	fullDisk   mishap = "the disk became full at "
 	killed     mishap = "the process was killed before "
 	powerLoss  mishap = "the power failed before "
+
+	// These hit no call of the file system: see saveWatcher.
+	watchedSaves mishap = "each save was written at once"
+	lateSave     mishap = "an extra save was written late"
+	earlySave    mishap = "an extra save was written at once"
 )
 
 func (m mishap) canHit(op Op) bool {

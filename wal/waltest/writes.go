@@ -86,6 +86,13 @@ func (h History) firstAcks(n int) History {
 	return History{slices.Clone(h.Acked[:n]), unsure}
 }
 
+// withoutUnsureFrom returns a copy of h in which the unsure writes from number n on have not begun.
+func (h History) withoutUnsureFrom(n int) History {
+	h = h.clone()
+	h.Unsure = slices.DeleteFunc(h.Unsure, func(write int) bool { return write >= n })
+	return h
+}
+
 func (h History) clone() History { return h.firstAcks(len(h.Acked)) }
 
 // resume returns the writes of a process that starts after h.
