@@ -86,8 +86,12 @@ func (c cause) ownWrite(p memfs.Part) bool {
 func (c cause) loss(p memfs.Part) string {
 	first := slices.IndexFunc(c.moments, func(m moment) bool { return m.state.Pending(p) })
 	origin, name := c.moments[max(first-1, 0)], filepath.ToSlash(p.Name)
+	state := c.moments[c.cut].state
+	size, short := state.EndsWithin(p, c.picks)
 	switch {
-	case p.Op == vfs.WriteAt && p.Differs(c.picks, c.moments[c.cut].state.Oldest()):
+	case short:
+		return fmt.Sprintf("Torn, and cut off after %d bytes: the content of %s, from %v on.", size, name, origin)
+	case p.Op == vfs.WriteAt && p.Differs(c.picks, state.Oldest()):
 		return fmt.Sprintf("Torn: the content of %s, from %v on.", name, origin)
 	case p.Op == vfs.WriteAt:
 		return fmt.Sprintf("Lost: the content of %s, from %v on.", name, origin)

@@ -64,8 +64,8 @@ func (x *explorer[E]) cut(tl *timeline, i, random int) (passed [][]int) {
 	return passed
 }
 
-// images returns the images that lose nothing, each part alone, and everything, and some random
-// ones. So a single missing sync is found with any seed.
+// images returns the images that lose nothing, each part alone, everything, and the end of each file.
+// It adds some random ones. So a single missing sync is found with any seed.
 func (x *explorer[E]) images(s *memfs.State, random int) [][]int {
 	oldest, newest := s.Oldest(), s.Newest()
 	images := [][]int{newest}
@@ -73,6 +73,7 @@ func (x *explorer[E]) images(s *memfs.State, random int) [][]int {
 		images = append(images, p.With(newest, oldest))
 	}
 	images = append(images, oldest)
+	images = append(images, s.ShortEnds()...)
 	var pool [][]int
 	s.Each(max(drawn, random), x.rand.Uint64(), func(picks []int) bool {
 		pool = append(pool, slices.Clone(picks))

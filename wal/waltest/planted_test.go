@@ -1,7 +1,11 @@
 package waltest_test
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"io"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -147,4 +151,59 @@ func replays(t *testing.T, failure waltest.Failure) {
 	test.Replay = save(t, failure)
 	failure.Count = 1
 	require.Equal(t, failure.String(), only(t, test).String())
+}
+
+// records is an engine that appends records of 1,300 bytes to one file. It drops a last record with wrong bytes.
+type records struct {
+	files.File
+	n int
+}
+
+var record = bytes.Repeat([]byte("r"), 1300)
+
+// recordsTest returns a test of that engine. With dropsPart, it also drops a record that the end of the file cuts off.
+func recordsTest(dropsPart bool) waltest.Test[*records] {
+	return waltest.Test[*records]{
+		Open: func(d *waltest.Disk) (*records, error) {
+			f, err := d.OpenFile("data", os.O_RDWR|os.O_CREATE, 0o600)
+			if err != nil {
+				return nil, err
+			}
+			data, err := io.ReadAll(f)
+			if err == nil && len(data)%len(record) != 0 && !dropsPart {
+				err = io.ErrUnexpectedEOF
+			}
+			if err != nil {
+				return nil, errors.Join(err, f.Close())
+			}
+			r := &records{File: f}
+			for bytes.HasPrefix(data[r.n*len(record):], record) {
+				r.n++
+			}
+			return r, d.SyncDir(".")
+		},
+		Work: func(r *records, w *waltest.Writes) error {
+			add := func(int) error {
+				_, err := r.WriteAt(record, int64(r.n*len(record)))
+				r.n++
+				return errors.Join(err, r.Sync())
+			}
+			return errors.Join(w.Do(add), w.Do(add))
+		},
+		Check:  func(r *records, h waltest.History) error { return h.CheckCount(r.n) },
+		Images: 1,
+	}
+}
+
+func TestFileThatEndsWithinAWriteIsFoundWithAnySeed(t *testing.T) {
+	for seed := range uint64(10) {
+		sound, broken := recordsTest(true), recordsTest(false)
+		sound.Seed, broken.Seed = seed, seed
+		require.Empty(t, explore(t, sound).Failures)
+		failures := explore(t, broken).Failures
+		require.NotEmpty(t, failures)
+		says(t, failures[0].Cause,
+			`The engine does not recover if "write data 0+1300" (planted_test.go:…) reaches the disk only in part.`,
+			`Torn, and cut off after 512 bytes: the content of data, from "write data 0+1300" (planted_test.go:…) on.`)
+	}
 }

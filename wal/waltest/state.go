@@ -20,8 +20,8 @@ type State struct {
 // same images.
 //
 // The choice favours the images in which engines fail: only durable data is left, everything is
-// left, everything before or after some change, everything but one change, and one change
-// alone. Random mixtures follow, with older content and garbage.
+// left, everything before or after some change, everything but one change, one change alone,
+// and a file that ends within a write. Random mixtures follow, with older content and garbage.
 func (s *State) Images(limit int, seed uint64) iter.Seq[Image] {
 	return func(yield func(Image) bool) {
 		s.vfs.Each(limit, seed, func(picks []int) bool { return yield(s.image(picks)) })

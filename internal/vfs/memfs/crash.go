@@ -23,9 +23,10 @@ import (
 //   - A unit without a durable byte before its first write may also have garbage. That is the
 //     content at the same offset of a file that is durably gone, or noise if there was none. All
 //     bytes below the durable size are durable, also the zeros of Allocate.
-//   - The size of a file is any that it had since its last Sync, whatever content is there. Bytes
-//     that nothing has written are zeros. Allocate and Truncate change the size. Truncate also
-//     gives the units that it cuts a content of zeros.
+//   - The size of a file is any that it had since its last Sync, whatever content is there. A write
+//     and Allocate grow a file unit by unit, so it may also end at each boundary of a unit within
+//     such a call. Bytes that nothing has written are zeros. Truncate changes the size in one step,
+//     and gives the units that it cuts a content of zeros.
 //   - A crash keeps any subset of the changes in a directory since its last SyncDir, in their
 //     order. A Rename is one change, even if the file is not durable. Mkdir is a change in the
 //     parent, and so is Remove of a directory. If that is lost, the directory comes back with

@@ -88,7 +88,7 @@ func TestGarbageOnlyWhereNoDurableByte(t *testing.T) {
 	play(t, c, "create a", "alloc a 6", "sync a", "syncdir .", "write a 0 ABCDEFGHIJ")
 	leaves(t, c, append(
 		each([]string{"a="}, []string{"____", "ABCD"}, []string{"__", "EF"}),
-		each([]string{"a="}, []string{"____", "ABCD"}, []string{"____", "EFGH"}, []string{"__", "IJ", "##"})...)...)
+		each([]string{"a="}, []string{"____", "ABCD"}, []string{"____", "EFGH"}, []string{"", "__", "IJ", "##"})...)...)
 	s := c.State()
 	for _, ch := range s.Choices() {
 		require.Equal(t, ch.What == "block" && ch.Off == 8, ch.Garbage, "%+v", ch)
@@ -109,7 +109,7 @@ func TestZerosWrittenMayBeGarbage(t *testing.T) {
 func TestSizeIsIndependent(t *testing.T) {
 	c := memfs.NewCrash(4)
 	play(t, c, "create a", "write a 0 ABCD", "sync a", "syncdir .", "alloc a 6", "write a 0 WXYZ", "alloc a 9")
-	leaves(t, c, "a=ABCD", "a=WXYZ", "a=ABCD__", "a=WXYZ__", "a=ABCD_____", "a=WXYZ_____")
+	leaves(t, c, "a=ABCD", "a=WXYZ", "a=ABCD__", "a=WXYZ__", "a=ABCD____", "a=WXYZ____", "a=ABCD_____", "a=WXYZ_____")
 }
 
 func TestTruncateLeavesZeros(t *testing.T) {
@@ -120,7 +120,7 @@ func TestTruncateLeavesZeros(t *testing.T) {
 	play(t, c, "sync a")
 	leaves(t, c, "a=AB____")
 	play(t, c, "alloc a 16", "trunc a 14")
-	leaves(t, c, "a=AB____", "a=AB____________", "a=AB______________")
+	leaves(t, c, "a=AB____", "a=AB______", "a=AB__________", "a=AB____________", "a=AB______________")
 }
 
 func TestDirectoriesAreEntries(t *testing.T) {
@@ -260,7 +260,7 @@ func TestRefusedWritesLeaveNothing(t *testing.T) {
 	n, err := f.WriteAt([]byte("DEFG"), 3)
 	require.True(t, vfs.IsNoSpace(err))
 	require.Equal(t, 2, n)
-	leaves(t, c, "a=ABC", "a=ABC__", "a=ABCD_", "a=ABC_E", "a=ABCDE", "a=ABC_#", "a=ABCD#")
+	leaves(t, c, "a=ABC", "a=ABC_", "a=ABCD", "a=ABC__", "a=ABCD_", "a=ABC_E", "a=ABCDE", "a=ABC_#", "a=ABCD#")
 }
 
 func TestGarbageIsWhatAFileThatIsGoneHeld(t *testing.T) {
@@ -297,7 +297,7 @@ func TestFailedSyncIsNotMadeGood(t *testing.T) {
 func TestFailedSyncLosesTheSizeThatAWriteMade(t *testing.T) {
 	c := memfs.NewCrash(4)
 	play(t, c, "create a", "write a 0 AB", "sync a", "syncdir .", "write a 2 CDEFGH", "fail a", "sync a")
-	sizes := []string{"a=AB", "a=AB______", "a=ABCD____", "a=AB__EFGH", "a=ABCDEFGH", "a=AB__####", "a=ABCD####"}
+	sizes := []string{"a=AB", "a=AB__", "a=ABCD", "a=AB______", "a=ABCD____", "a=AB__EFGH", "a=ABCDEFGH", "a=AB__####", "a=ABCD####"}
 	leaves(t, c, sizes...)
 	play(t, c, "write a 4 EF", "sync a")
 	leaves(t, c, "a=AB__EF", "a=ABCDEF", "a=AB__EFGH", "a=ABCDEFGH")
@@ -327,7 +327,7 @@ func TestEvictedPagesShowTheDisk(t *testing.T) {
 	play(t, c, "create a", "syncdir .", "write a 0 ABCDEF", "fail a", "write a 0 WXYZ")
 	c.Evict(func(_ string, _ int64, n int) int { return n - 1 })
 	require.Equal(t, "a=WXYZ##", show(t, c, "."), "what was written since is kept")
-	leaves(t, c, "a=", "a=######", "a=____##", "a=ABCD##", "a=WXYZ##")
+	leaves(t, c, "a=", "a=####", "a=____", "a=ABCD", "a=WXYZ", "a=######", "a=____##", "a=ABCD##", "a=WXYZ##")
 }
 
 func TestKillClosesAndReleases(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 //   - everything oldest, and everything newest;
 //   - the first k choices newest and the rest missing, and the other way round;
 //   - one choice missing, two missing, and all but one missing;
+//   - those of [State.ShortEnds];
 //   - random picks from seed, also of versions between oldest and newest.
 //
 // A missing choice has its oldest version, which is zeros if nothing was durable. If it may have
@@ -52,7 +53,7 @@ func (s *State) sample(limit int, seed uint64, yield func(picks []int) bool) {
 		seen: map[uint64]bool{}, limit: limit, yield: yield,
 		choices: s.choices, mixed: s.Oldest(),
 	}
-	if !smp.emit(smp.oldest) || !smp.emit(smp.newest) || !smp.families() {
+	if !smp.emit(smp.oldest) || !smp.emit(smp.newest) || !smp.families() || !smp.emitSome(s.ShortEnds()) {
 		return
 	}
 	// Random picks repeat, so there is a limit on attempts.
@@ -93,7 +94,26 @@ func (smp *sampler) emit(picks []int) bool {
 	return smp.yield(smp.picks) && len(smp.seen) < smp.limit
 }
 
-// families emits all families except for random picks. They take at most five eighths of the limit.
+// emitSome emits evenly spaced members of a family. They take at most an eighth of the limit.
+func (smp *sampler) emitSome(family [][]int) bool {
+	quota := min(len(family), max(1, smp.limit/8))
+	for j := range quota {
+		if !smp.emit(family[smp.spaced(j, quota, len(family))]) {
+			return false
+		}
+	}
+	return true
+}
+
+// spaced returns number j of quota evenly spaced numbers below total.
+func (smp *sampler) spaced(j, quota, total int) int {
+	if quota == total {
+		return j
+	}
+	return (j*total + smp.rand.IntN(total)) / quota
+}
+
+// families emits the families that mix newest and missing choices. They take at most five eighths of the limit.
 func (smp *sampler) families() bool {
 	n := len(smp.oldest)
 	garbage := smp.garbage()
@@ -108,10 +128,7 @@ func (smp *sampler) families() bool {
 		}
 		quota := min(total, max(1, quota))
 		for j := range quota {
-			k := j
-			if quota < total {
-				k = (j*total + smp.rand.IntN(total)) / quota
-			}
+			k := smp.spaced(j, quota, total)
 			if !smp.emitMember(family, k, smp.oldest) {
 				return false
 			}
@@ -200,8 +217,20 @@ func (smp *sampler) random() {
 	}
 }
 
-// any returns a random pick for choice k.
-func (smp *sampler) any(k int) int { return smp.rand.IntN(smp.choices[k].N) }
+// any returns a random pick for choice k. A large write has many sizes within it. So that they do not
+// crowd out the sizes between calls, half of them give way to the size before or after their call.
+func (smp *sampler) any(k int) int {
+	c := &smp.choices[k]
+	pick := smp.rand.IntN(c.N)
+	if c.What != "size" || !c.sizes[pick].within {
+		return pick
+	}
+	step := [...]int{0, 0, -1, 1}[smp.rand.IntN(4)]
+	for step != 0 && c.sizes[pick].within {
+		pick += step
+	}
+	return pick
+}
 
 // anyFrom sets the picks from k on to random ones.
 func (smp *sampler) anyFrom(k int) {

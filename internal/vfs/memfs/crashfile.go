@@ -18,7 +18,7 @@ func (f *crashFile) WriteAt(p []byte, off int64) (n int, err error) {
 	f.change(func(h *history, seq *uint64) {
 		n, err = f.memFile.WriteAt(p, off)
 		h.reach = max(h.reach, off+int64(n))
-		h.noteSize(seq)
+		h.noteGrowth(seq)
 		h.noteData(off, off+int64(n), true, seq)
 	})
 	return n, err
@@ -28,7 +28,7 @@ func (f *crashFile) WriteAt(p []byte, off int64) (n int, err error) {
 func (f *crashFile) Allocate(size int64) (err error) {
 	f.change(func(h *history, seq *uint64) {
 		err = f.memFile.Allocate(size)
-		h.noteSize(seq)
+		h.noteGrowth(seq)
 	})
 	return err
 }
@@ -56,7 +56,7 @@ func (f *crashFile) Truncate(size int64) (err error) {
 	f.change(func(h *history, seq *uint64) {
 		old := h.size()
 		err = f.memFile.Truncate(size)
-		h.noteSize(seq)
+		h.noteSize(fileSize{bytes: h.ino.size()}, seq)
 		h.noteData(h.size(), old, false, seq)
 	})
 	return err
@@ -80,7 +80,7 @@ func (f *crashFile) change(fn func(h *history, seq *uint64)) {
 	defer f.c.mu.Unlock()
 	h := f.c.files[f.ino]
 	if h == nil {
-		h = &history{ino: f.ino, unit: f.c.unit, dirty: map[int64]*dirty{}, sizes: []int64{0}}
+		h = &history{ino: f.ino, unit: f.c.unit, dirty: map[int64]*dirty{}, sizes: []fileSize{{}}}
 	}
 	h.snap = nil
 	fn(h, &f.c.seq)
@@ -95,7 +95,7 @@ type history struct {
 
 	durable [][]byte         // by number of the unit; units beyond it are zeros
 	dirty   map[int64]*dirty // units that were changed since, or lost by a failed Sync
-	sizes   []int64          // the durable one, then the later ones
+	sizes   []fileSize       // the durable one, then the later ones
 	sizeSeq uint64           // of sizes[1]
 	reach   int64            // highest end of a write since the last Sync, successful or not
 
@@ -123,29 +123,10 @@ func newHistory(name string, ino *inode, unit int64) *history {
 	data := ino.data
 	h := &history{
 		ino: ino, unit: unit, name: name,
-		dirty: map[int64]*dirty{}, sizes: []int64{int64(len(data))},
+		dirty: map[int64]*dirty{}, sizes: []fileSize{{bytes: int64(len(data))}},
 		durable: slices.Collect(slices.Chunk(data, int(unit))),
 	}
 	return h
-}
-
-// size returns the file's size as of the last call.
-func (h *history) size() int64 { return h.sizes[len(h.sizes)-1] }
-
-// noteSize adds the size that the file has now.
-func (h *history) noteSize(seq *uint64) {
-	h.ino.mu.RLock()
-	size := int64(len(h.ino.data))
-	h.ino.mu.RUnlock()
-	if size == h.size() {
-		return
-	}
-	*seq++
-	if len(h.sizes) == 1 {
-		h.sizeSeq = *seq
-	}
-	h.sizes = append(h.sizes, size)
-	h.sizeLost = false
 }
 
 // noteData adds the present content of the units from off to end. If write is false, the bytes were
@@ -161,7 +142,7 @@ func (h *history) noteData(off, end int64, write bool, seq *uint64) {
 		from := min(i*h.unit, size)
 		now := h.ino.data[from:min(from+h.unit, size)]
 		d := h.dirty[i]
-		fresh := i*h.unit >= h.sizes[0]
+		fresh := i*h.unit >= h.sizes[0].bytes
 		last := h.last(i)
 		same := equal(last, now)
 		if d == nil && same && (!fresh || !write) {
@@ -202,22 +183,6 @@ func (h *history) sync() {
 	maps.DeleteFunc(h.dirty, func(_ int64, d *dirty) bool { return !d.lost })
 }
 
-// syncSize is sync for the size. If the size was lost, any size since the failed Sync may be on the
-// disk, but none below the end of a later write.
-func (h *history) syncSize() {
-	sizes := []int64{h.size()}
-	if h.sizeLost {
-		sizes = nil
-		for _, size := range h.sizes {
-			if size = max(size, min(h.reach, h.size())); !slices.Contains(sizes, size) {
-				sizes = append(sizes, size)
-			}
-		}
-		h.sizeLost = len(sizes) > 1
-	}
-	h.sizes, h.reach = sizes, 0
-}
-
 // fail does what a failed Sync does.
 func (h *history) fail() {
 	for _, d := range h.dirty {
@@ -252,7 +217,7 @@ type snapshot struct {
 	name    string
 	durable [][]byte
 	units   []unitState // in no order
-	sizes   []int64
+	sizes   []fileSize
 	sizeSeq uint64
 
 	once sync.Once
@@ -294,7 +259,7 @@ func (h *history) snapshot() *snapshot {
 // content returns the durable content at the largest size, and its hash.
 func (s *snapshot) content() ([]byte, uint64) {
 	s.once.Do(func() {
-		s.base = make([]byte, slices.Max(s.sizes))
+		s.base = make([]byte, largest(s.sizes))
 		for i, p := range s.durable {
 			if off := int64(i) * s.unit; off < int64(len(s.base)) {
 				copy(s.base[off:], p)

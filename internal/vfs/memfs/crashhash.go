@@ -118,10 +118,10 @@ func (s *State) fileHash(ino *inode, picks []int) uint64 {
 func (s *State) fileLeft(ino *inode, picks []int, buf []byte) []byte {
 	f := s.files[ino]
 	base, _ := f.content()
-	size := f.sizes[0]
+	size := f.sizes[0].bytes
 	for _, i := range s.byFile[ino] {
 		if c := &s.choices[i]; c.What == "size" {
-			size = c.sizes[picks[i]]
+			size = c.sizes[picks[i]].bytes
 		}
 	}
 	data := append(buf, base[:size]...)

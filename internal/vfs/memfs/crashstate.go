@@ -52,10 +52,10 @@ func (ch *Choice) newest() int {
 type choice struct {
 	Choice
 	seq    uint64
-	change change    // of an entry
-	needs  []int     // other choices that must have pick 1, or this one counts as 0
-	sizes  []int64   // of a size
-	unit   unitState // of a block
+	change change     // of an entry
+	needs  []int      // other choices that must have pick 1, or this one counts as 0
+	sizes  []fileSize // of a size
+	unit   unitState  // of a block
 }
 
 // init makes the choices, in the order of their first changes.
@@ -174,7 +174,7 @@ func (s *State) Describe(picks []int) string {
 		case c.What == "entry":
 			fmt.Fprintf(&b, " %v", c.Op)
 		case c.What == "size":
-			fmt.Fprintf(&b, " %d", c.sizes[picks[i]])
+			fmt.Fprintf(&b, " %d", c.sizes[picks[i]].bytes)
 		case c.Garbage && picks[i] == c.N-1:
 			fmt.Fprintf(&b, " at %d garbage", c.Off)
 		default:

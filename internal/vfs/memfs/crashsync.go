@@ -20,7 +20,7 @@ func (c *Crash) RevertSync(name string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := c.files[c.find(filepath.Clean(name))]
-	if err := h.file(c).Truncate(h.sizes[0]); err != nil { // no space, if the file must grow
+	if err := h.file(c).Truncate(h.sizes[0].bytes); err != nil { // no space, if the file must grow
 		return err
 	}
 	h.sizes, h.snap = h.sizes[:1], nil
@@ -79,9 +79,7 @@ func (f *crashFile) Forget(off, end int64) {
 func (h *history) restore(c *Crash, i int64) {
 	h.snap = nil
 	delete(h.dirty, i)
-	h.ino.mu.RLock()
-	size := int64(len(h.ino.data))
-	h.ino.mu.RUnlock()
+	size := h.ino.size()
 	if off := i * h.unit; off < size {
 		block := make([]byte, min(h.unit, size-off))
 		copy(block, h.durable[i])

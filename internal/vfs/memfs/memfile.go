@@ -38,6 +38,12 @@ var inodes atomic.Uint64 // how many were made
 
 func newInode(d *disk) *inode { return &inode{disk: d, id: inodes.Add(1)} }
 
+func (ino *inode) size() int64 {
+	ino.mu.RLock()
+	defer ino.mu.RUnlock()
+	return int64(len(ino.data))
+}
+
 // memFile is an open file of a Mem.
 type memFile struct {
 	fs   *Mem

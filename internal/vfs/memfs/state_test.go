@@ -134,16 +134,16 @@ func TestChoicesAreInOrderOfTime(t *testing.T) {
 	s := c.State()
 	require.Equal(t, []memfs.Choice{
 		{What: "entry", Op: vfs.Create, Name: "a", N: 2},
-		{What: "size", Name: "b", N: 2},
+		{What: "size", Name: "b", N: 3},
 		{What: "block", Name: "b", N: 4, Garbage: true},
 		{What: "block", Name: "b", N: 3, Off: 4, Garbage: true},
 		{What: "entry", Op: vfs.Rename, Name: "b", N: 2},
 		{What: "entry", Op: vfs.Remove, Name: "b", N: 2},
 	}, s.Choices())
-	require.Equal(t, []int{1, 1, 2, 1, 1, 1}, s.Newest())
-	require.Equal(t, "1/2 entry a create\n1/2 size b 6\n3/4 block b at 0 garbage\n"+
+	require.Equal(t, []int{1, 2, 2, 1, 1, 1}, s.Newest())
+	require.Equal(t, "1/2 entry a create\n2/3 size b 6\n3/4 block b at 0 garbage\n"+
 		"2/3 block b at 4 garbage\n1/2 entry b rename from a\n0/2 entry b remove\n",
-		s.Describe([]int{1, 1, 3, 2, 1, 0}))
+		s.Describe([]int{1, 2, 3, 2, 1, 0}))
 	require.Panics(t, func() { s.Image([]int{1}) })
 }
 
@@ -178,7 +178,7 @@ func TestImageCrashesAgain(t *testing.T) {
 	names := []string{"b= d/ d/a=", "d/ d/a="}
 	leaves(t, again, append(
 		each(names, []string{"ABCDEF", "ABCDEZ"}),
-		each(names, []string{"ABCDEF__", "ABCDEZZZ"}, []string{"_", "Z", "#"})...)...)
+		each(names, []string{"ABCDEF__", "ABCDEZZZ"}, []string{"", "_", "Z", "#"})...)...)
 	require.Equal(t, "b= d/ d/a=ABCDEF", show(t, m, "."), "the image itself stays")
 	require.EqualValues(t, 6, m.Used())
 
