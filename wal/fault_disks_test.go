@@ -252,6 +252,18 @@ func (d *faultyDisk) isUntold(name string) bool {
 	return d.untold[name]
 }
 
+// untoldFiles returns the files for which isUntold is true.
+func (d *faultyDisk) untoldFiles() (names []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for name, untold := range d.untold {
+		if untold {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // enter begins the phase p. A failure that the log was not told of yet counts as one of p.
 func (d *faultyDisk) enter(p phase) {
 	d.mu.Lock()

@@ -2,6 +2,7 @@ package wal_test
 
 import (
 	"errors"
+	"slices"
 	"syscall"
 	"testing/synctest"
 
@@ -106,7 +107,7 @@ func (r *run) judgeRefusals() {
 
 // useOn uses a log that has not failed: all of it must succeed again.
 func (r *run) useOn() {
-	untold := r.isUntold(r.hit.Name)
+	untold := r.untoldFiles() // a fault that lasts may have failed a sync of the Pool after its first call
 	r.wait()
 	if r.log.Err() != nil {
 		r.sync() // it reports what was lost, once
@@ -121,7 +122,8 @@ func (r *run) useOn() {
 	r.wait()
 	r.sync()
 	// A sync that failed in the background ends the log once the file is needed that it was of.
-	latent := untold || r.failed(wal.On(vfs.SyncDir)) || r.failed(func(c vfs.Call) bool { return c.Op == vfs.Sync && wal.IsTemp(c) })
+	toldSince := slices.ContainsFunc(untold, func(name string) bool { return !r.isUntold(name) })
+	latent := toldSince || r.failed(wal.On(vfs.SyncDir)) || r.failed(func(c vfs.Call) bool { return c.Op == vfs.Sync && wal.IsTemp(c) })
 	if r.told && !(r.ended && latent) {
 		r.problem("the log has not failed, and does not go on")
 	}

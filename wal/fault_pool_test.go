@@ -1,13 +1,16 @@
 package wal_test
 
 import (
+	"errors"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -57,6 +60,41 @@ func TestFailedSyncOfThePoolEndsTheLogAtItsNextSync(t *testing.T) {
 					r.pages = v.pages
 				}}
 				try(d, f, func(r *run) { r.judgeLost(v, 0) })
+			}
+		})
+	}
+}
+
+// TestLastingFaultWithFewDescriptorsIsSurvived: while calls fail, the Pool must still close files
+// for those that need a descriptor. The sample of the matrix seldom begins a fault at such a moment.
+func TestLastingFaultWithFewDescriptorsIsSurvived(t *testing.T) {
+	t.Parallel()
+	chosen := slices.DeleteFunc(slices.Clone(workloads), func(wl workload) bool {
+		return scale.Of(t) == scale.Quick && !slices.Contains([]string{"async", "interval", "unsynced", "each kind"}, wl.name)
+	})
+	// The workload recover gets there only if its reader wins a race.
+	chosen = append(chosen, workload{"a reader has the descriptor of the next segment", logOf(2), wal.Options{}, func(r *run) {
+		r.readAll()
+		r.append(100)
+		r.rest()
+		r.append(100)
+	}})
+	for _, wl := range chosen {
+		t.Run(wl.name, func(t *testing.T) {
+			t.Parallel()
+			base, start := wl.begin(t)
+			try := func(f injected) *run {
+				r := wl.run(t, base, start, fewDescriptors, f, (*run).judge)
+				require.Empty(t, r.problems, "%v of %s, %v:\n%v\n%s", r.hit.Op, r.hit.Name, f, r.history, r.trace())
+				return r
+			}
+			for at, c := range try(injected{closes: true}).made() {
+				switch {
+				case errors.Is(c.err, syscall.EMFILE):
+					try(injected{at: at, err: syscall.EIO, part: after, lasts: forGood})
+				case c.Op == vfs.Stat:
+					try(injected{at: at, err: syscall.EIO, part: after, lasts: kind, closes: true})
+				}
 			}
 		})
 	}

@@ -75,6 +75,12 @@ func (p *Pool) file(name string, mode Mode, open func() (File, error)) (File, er
 	if err != nil {
 		return nil, err
 	}
+	// If the Pool asked only when it closes the file, a failing disk could keep all descriptors.
+	f.id, err = idOf(f.base)
+	if err != nil {
+		_ = f.base.Close() // err is the cause
+		return nil, err
+	}
 	f.users.Store(fileOpen)
 	p.add(f)
 	return f, nil

@@ -338,3 +338,15 @@ func TestSmallerPoolBelowLeavesTheFilesOfAStrictOneOpen(t *testing.T) {
 	require.False(t, reopens(vfs.NewStrictPool(below, 8), "above"))
 	require.True(t, reopens(below, "below"), "the closed files still raise its limit")
 }
+
+func TestFilesOfAFailingDiskGiveUpTheirDescriptors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := memfs.NewMem()
+		m.SetOpen(1)
+		faulty := memfs.NewFaulty(m)
+		p := vfs.NewPool(faulty, 100)
+		require.NoError(t, newFile(t, p, "failing", "A").Sync())
+		faulty.Decide(func(c vfs.Call) (memfs.Fault, bool) { return memfs.Fault{Err: syscall.ESTALE}, c.Name == "failing" })
+		require.Equal(t, "B", contentOf(t, newFile(t, p, "healthy", "B")))
+	})
+}

@@ -12,6 +12,7 @@ import (
 type pooledFile struct {
 	pool *Pool
 	mode Mode
+	id   FileID // tells the file from a later one of its name
 
 	// users is the number of calls that use base, plus fileOpen while base is open for new calls.
 	// Then a call adds itself without mu, and base stays open until the call subtracts itself.
@@ -24,7 +25,6 @@ type pooledFile struct {
 	mu     mutex
 	name   string
 	closed bool
-	id     *FileID // nil: not known yet. Most files are closed before the Pool needs it
 
 	// A sync reports an error only once, so syncs take turns. suspend syncs while the file has no user.
 	syncing mutex
@@ -103,7 +103,7 @@ func (f *pooledFile) open() error {
 		return err
 	}
 	id, err := idOf(base)
-	if err == nil && *id != *f.id {
+	if err == nil && id != f.id {
 		err = PathError("open", f.name, fmt.Errorf("%w: %w: another file has its name", ErrRemoved, fs.ErrNotExist))
 	}
 	if err != nil {
@@ -119,28 +119,13 @@ func (f *pooledFile) open() error {
 	return nil
 }
 
-// identify sets id, by which open tells the file from a later one of its name. Requires mu.
-func (f *pooledFile) identify() (err error) {
-	if f.id == nil {
-		f.id, err = idOf(f.base)
-	}
-	return err
-}
-
-// idOf returns the id of a file. It does not make a Pool below open the file again.
-func idOf(file File) (*FileID, error) {
+// idOf returns the id of a file. If a Pool below has the file, that takes no call.
+func idOf(file File) (FileID, error) {
 	if f, ok := file.(*pooledFile); ok {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		err := f.identify()
-		return f.id, err
+		return f.id, nil
 	}
 	info, err := file.Stat()
-	if err != nil {
-		return nil, err
-	}
-	id := info.ID
-	return &id, nil
+	return info.ID, err
 }
 
 func (f *pooledFile) release() {
@@ -180,10 +165,6 @@ func (f *pooledFile) suspend(written bool) bool {
 			return false
 		}
 		f.durable.Store(f.written.Load())
-	}
-	if err := f.identify(); err != nil {
-		f.users.Store(fileOpen)
-		return false
 	}
 	_ = f.base.Close() // all is durable
 	f.base = nil
