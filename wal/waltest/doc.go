@@ -28,6 +28,7 @@
 //
 //   - the image that loses nothing, and the one that loses all unsynced changes
 //   - for each unsynced file and each unsynced name, the image that loses only that
+//   - for each file that has grown, two images in which it ends within its last write
 //   - Test.Images random ones, with torn writes and garbage
 //
 // For one image of each cut, Run also cuts the power at each call of the Open that recovers it.
@@ -63,7 +64,8 @@
 //   - Sectors: each sector that changed since the last Sync of its file has its durable
 //     content, or its content after any call since then. A sector without durable bytes may
 //     also hold garbage.
-//   - Sizes: each file has any size that it had since its last Sync. Bytes that were never
+//   - Sizes: each file has any size that it had since its last Sync. It may also end within a
+//     write or an Allocate that made it grow, at the end of any sector. Bytes that were never
 //     written are zeros.
 //   - Names: of the changes in a directory since its last SyncDir, any subset is kept. A
 //     rename is one change.
