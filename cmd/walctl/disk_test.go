@@ -52,6 +52,25 @@ func TestDoctorPrintsVerdictFindingsAndOptions(t *testing.T) {
 	requireDocumented(t, "$ walctl doctor \n"+s.String())
 }
 
+func TestDoctorWarnsOfF2FSUntilTheLogMoves(t *testing.T) {
+	on := func(fileSystem string) string {
+		facts := probe.Facts{System: "linux", Cost: probe.Cost{Synced: 120 * time.Microsecond, Unsynced: 4 * time.Microsecond},
+			Places: []probe.Place{{Mount: probe.Mount{Type: fileSystem, Source: "/dev/sda1", Point: "/srv"}}}}
+		return printed(t, func(out printer) error {
+			exit, err := diagnose(out, "/srv/log", &facts)
+			require.Equal(t, exitSound, exit)
+			return err
+		})
+	}
+	warned := on("f2fs")
+	require.Contains(t, warned, `"verdict":"warning","checks":["file_system"]`)
+	require.Contains(t, warned, "power cuts lost acknowledged records")
+	require.Contains(t, warned, "Put the log on a local disk with ext4 or XFS.")
+	for _, advised := range []string{"ext4", "xfs"} {
+		require.Contains(t, on(advised), `"verdict":"ok"`)
+	}
+}
+
 func TestFsyncTestPrintsTables(t *testing.T) {
 	r := diskResult{
 		verdict: syncVerdict{Dir: "/srv", Real: true, Sync: 117_300, one: 8412.3, many: 307_812, writers: 64},

@@ -18,7 +18,9 @@ const useLocal = "Put the log on a local disk with ext4 or XFS."
 
 var families = []family{
 	{types: "ext4 ext3 xfs btrfs apfs", level: OK},
-	{"zfs bcachefs f2fs jfs nilfs2 reiserfs ntfs ntfs3 hfs hfsplus", Note,
+	{"f2fs", Warning,
+		"In tests, 2 of 113 power cuts lost acknowledged records there. The cause is not known.", useLocal},
+	{"zfs bcachefs jfs nilfs2 reiserfs ntfs ntfs3 hfs hfsplus", Note,
 		"It should suit the log, but Tidemark is not tested on it.", ""},
 	{"tmpfs ramfs devtmpfs rootfs", Bad,
 		"It is in memory: a power loss or a restart takes the whole log.", useLocal},

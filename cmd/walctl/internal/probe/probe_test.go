@@ -74,6 +74,7 @@ func TestMountOptionsThatLoseData(t *testing.T) {
 		{aborted, "read_only", Bad},
 		{mount("fuse.sshfs"), "file_system", Bad},
 		{mount("fuse.mergerfs"), "file_system", Warning},
+		{mount("f2fs"), "file_system", Warning},
 		{mount("9p"), "file_system", Bad},
 		{mount("vfat"), "file_system", Bad},
 		{mount("newfs"), "file_system", Note},
