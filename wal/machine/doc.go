@@ -16,6 +16,9 @@
 // last chunk is durable, the meta names the snapshot, and the machine drops the records before it. So the log is all that
 // there is. Its codec, checksums, checkpoints and archive cover the snapshot, and no file can be older or newer than the log.
 //
+// Apply goes on while a snapshot is written, so Snapshot must copy or freeze the state. The crash test of package waltest
+// finds one that does not.
+//
 // A save holds one chunk in memory. A failed save is logged, and is in [Stats]. If a save is still due, the machine tries
 // again after a second, and doubles that delay up to five minutes.
 //

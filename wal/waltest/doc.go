@@ -38,6 +38,17 @@
 // the next acknowledgement, at a random call, and at the end. These cuts, and those during recovery,
 // get a quarter of the random images.
 //
+// # A machine whose snapshot shares memory
+//
+// If the engine uses package machine, Run first looks for a Snapshot that shares memory with the
+// state. It repeats the work for each call of a machine, or for the first and Test.Sample others.
+// Before that call it takes an extra snapshot, but writes it only when a machine next saves or
+// closes, or when Apply waits for it. Check then gets that snapshot alone, and a history without
+// the later writes. Run blames Snapshot only if Check fails, and passes a snapshot of the same state
+// that was written at once. The test ends with that failure.
+//
+// The flush of a machine's Store runs late in the same way. Check gets the files that it leaves.
+//
 // # How Run finds the cause
 //
 // Run gives a failed image its lost changes back, one by one, for as long as the error stays. Then

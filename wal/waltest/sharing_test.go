@@ -251,6 +251,27 @@ func TestCorrectSnapshotsPass(t *testing.T) {
 	}
 }
 
+func TestEngineWhoseTestExpectsNoExtraSavePasses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		gate := make(chan struct{})
+		defer close(gate)
+		test := ledgerTest(func(l *ledger) writer {
+			l.spare.Sum++ // counts the saves
+			write, isFirst := sharesNothing(l), l.spare.Sum == 1
+			return func(w io.Writer) error {
+				if !isFirst {
+					<-gate
+				}
+				return write(w)
+			}
+		})
+		test.Sample = 2
+		report := explore(t, test)
+		require.Empty(t, report.Failures)
+		require.NotZero(t, report.Cuts)
+	})
+}
+
 func TestSnapshotWithAnotherBugIsNotBlamedForSharing(t *testing.T) {
 	for bug, change := range map[string]func(frozen, live *content){
 		"it lacks a field":     func(frozen, _ *content) { frozen.Sum = 0 },
