@@ -14,12 +14,15 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/group"
 	"github.com/tidemark/tidemark/service/internal/servertest"
+	"github.com/tidemark/tidemark/service/server"
 )
 
 // rig runs the servers of one sample, each on the directory of its name.
@@ -60,8 +63,11 @@ func (r *rig) start(name string) *node {
 		member.KafkaAddress = host + ":9092"
 		options.Cluster = &member
 	}
-	s := servertest.Start(r.T, servertest.Options{Engine: options, DialPeer: r.dialPeer})
+	config := server.Config{ConsumerSession: group.MaxSession} // stored consumers send no heartbeats
+	s := servertest.Start(r.T, servertest.Options{Engine: options, Server: config, DialPeer: r.dialPeer})
 	r.peers.Store(peer, s.PeerAddr)
+	r.peers.Store(host+":9092", s.KafkaAddr)
+	r.peers.Store(s.KafkaAddr, s.KafkaAddr) // a single server advertises its listener
 
 	c, err := client.New(s.Addr, &client.Options{Pinned: true})
 	require.NoError(r, err)
@@ -113,6 +119,13 @@ func (r *rig) atLeader(call func(*node) error) {
 		}
 		require.Empty(t, failures)
 	})
+}
+
+// franz returns a Kafka client of the servers that run. The caller closes it.
+func (r *rig) franz(options ...kgo.Opt) *kgo.Client {
+	c, err := kgo.NewClient(append(options, kgo.SeedBrokers(r.nodes[0].kafka), kgo.Dialer(r.dialPeer))...)
+	require.NoError(r, err)
+	return c
 }
 
 // post returns the body of the answer. Any status from 300 on is an error.
