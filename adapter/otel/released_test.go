@@ -2,6 +2,7 @@ package otel
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -10,8 +11,22 @@ import (
 	"github.com/tidemark/tidemark/internal/sample"
 )
 
-// The sample is a copy of an open store. It has each kind of record, and a snapshot with several runs.
-func TestStoredSampleOpensWhole(t *testing.T) {
+// Each sample has a plain store, and one with zstd and a key. Both have each kind of record, and a snapshot with several runs.
+func TestReleasedStoresOpenWhole(t *testing.T) {
+	for name, checksum := range map[string]string{
+		"227d60c6-closed": "86bcef0e57bfa46772b5385371e0743f73a9a3ae7fb772f51c9d657b36342e2c",
+		"227d60c6-killed": "8627acb3ef24f97a3b37fdb42b1be819908cf5ff8ae4654af5fe051a3fd8feb7",
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := sample.Unpack(t, name, checksum)
+			keys := EncryptionConfig{KeyFile: filepath.Join(dir, "keys")}
+			continueStore(t, Config{Directory: filepath.Join(dir, "plain")})
+			continueStore(t, Config{Directory: filepath.Join(dir, "encrypted"), Encryption: keys})
+		})
+	}
+}
+
+func continueStore(t *testing.T, c Config) {
 	want := map[string]string{"007": "", "state": "58"}
 	for n := 0; n < 60; n += 2 {
 		if n%10 != 0 {
@@ -19,6 +34,11 @@ func TestStoredSampleOpensWhole(t *testing.T) {
 		}
 	}
 	want["4"] = "again"
-	dir := sample.Unpack(t, "format1-killed", "6e414f89277e39fed126d25b7e10211ca81c31623dcebd2e4176a7ab55d29bca")
-	require.Equal(t, want, content(t, newExtension(t, Config{Directory: dir})))
+	e := newExtension(t, c)
+	require.Equal(t, want, content(t, e), c.Directory)
+
+	fill(t, e, "60", "a new item", "state", "60")
+	want["60"] = "a new item"
+	want["state"] = "60"
+	require.Equal(t, want, content(t, e), c.Directory)
 }

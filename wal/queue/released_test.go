@@ -13,23 +13,44 @@ import (
 	"github.com/tidemark/tidemark/wal/queue"
 )
 
-// The sample has format 1. The plain queue was not closed, and has its last save in the file LEDGER.
-func TestStoredQueuesOpenWhole(t *testing.T) {
-	dir := sample.Unpack(t, "b8ff3b19-queues", "7ef1cae617edd41c3232a5ed37c3586830604f036871e5a13c423144b5628984")
+// Each sample has a plain and an encrypted queue with six items. The killed ones have their last save in the file LEDGER.
+//
+// Consumer "a" has acknowledged 1 and 4, has got 2 twice, and has delayed 3 for a century. Consumer "b" has dropped 1 and 2.
+func TestReleasedQueuesOpenWhole(t *testing.T) {
 	codec, err := wal.NewCodec(wal.CodecOptions{Keys: codectest.NewKeys(1).Get, Compressor: codectest.Runs{}})
 	require.NoError(t, err)
-	for name, codec := range map[string]*wal.Codec{"plain": nil, "encrypted": codec} {
-		q, err := queue.Open(filepath.Join(dir, name), &queue.Options{Log: wal.Options{Codec: codec}})
-		require.NoError(t, err)
-		r := &rig{Queue: q, t: t}
-		r.put(1, 100)
-		s := r.stats()
-		require.Equal(t, 1, s.Consumers[0].Delayed)
-		require.EqualValues(t, 2, s.Consumers[1].Dropped)
-		require.Equal(t, "2027-01-02", s.Oldest.UTC().Format(time.DateOnly))
-		require.Equal(t, queue.Item{ID: 2, Data: dataOf(2, 100), Time: s.Oldest, Attempts: 3}, r.next("a"))
-		require.Equal(t, span(5, 7), r.take("a"))
-		require.Equal(t, span(3, 7), r.take("b"))
-		require.NoError(t, q.Close())
+	for name, checksum := range map[string]string{
+		"227d60c6-closed": "1fe555c16d5fce4836a3e647f8b2aa475b54a6db40461f5dadcdafbb6cf4c863",
+		"227d60c6-killed": "703caf10a20cbe100d6df1889e9996c67dd1fa387bd350b07f7433dc1f86b07e",
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := sample.Unpack(t, name, checksum)
+			continueQueue(t, filepath.Join(dir, "plain"), nil)
+			continueQueue(t, filepath.Join(dir, "encrypted"), codec)
+		})
 	}
+}
+
+func continueQueue(t *testing.T, dir string, codec *wal.Codec) {
+	open := func() *rig {
+		q, err := queue.Open(dir, &queue.Options{Log: wal.Options{Codec: codec}})
+		require.NoError(t, err)
+		return &rig{Queue: q, t: t}
+	}
+	r := open()
+	r.put(1, 100)
+	s := r.stats()
+	require.Equal(t, 1, s.Consumers[0].Delayed)
+	require.EqualValues(t, 2, s.Consumers[1].Dropped)
+	require.Equal(t, "2027-01-04", s.Oldest.UTC().Format(time.DateOnly))
+	require.Equal(t, queue.Item{ID: 2, Data: dataOf(2, 100), Time: s.Oldest, Attempts: 3}, r.next("a"))
+	require.Equal(t, span(5, 7), r.take("a"))
+	require.Equal(t, span(3, 7), r.take("b"))
+	require.NoError(t, r.consumer("a").Ack(2, 5, 6))
+	require.NoError(t, r.Close())
+
+	r = open()
+	require.Equal(t, span(7, 7), r.take("a"))
+	require.Equal(t, span(3, 7), r.take("b"))
+	require.NoError(t, r.Close())
 }
