@@ -123,6 +123,12 @@ func TestTruncateLeavesZeros(t *testing.T) {
 	leaves(t, c, "a=AB____", "a=AB______", "a=AB__________", "a=AB____________", "a=AB______________")
 }
 
+func TestBytesThatWereCutDurablyDoNotReturnInAHole(t *testing.T) {
+	c := memfs.NewCrash(4)
+	play(t, c, "create a", "write a 0 ABCDEFGH", "sync a", "syncdir .", "trunc a 2", "sync a", "trunc a 8")
+	leaves(t, c, "a=AB", "a=AB______")
+}
+
 func TestDirectoriesAreEntries(t *testing.T) {
 	c := memfs.NewCrash(4)
 	play(t, c, "mkdir d", "create d/a", "write d/a 0 A", "sync d/a", "syncdir d")

@@ -174,9 +174,8 @@ func (h *history) last(i int64) []byte {
 // sync makes the newest size and contents durable, except for those that a failed Sync has lost.
 func (h *history) sync() {
 	h.syncSize()
-	units := (h.size() + h.unit - 1) / h.unit
 	for i, d := range h.dirty {
-		if !d.lost && i < units {
+		if !d.lost {
 			h.setDurable(i, h.last(i))
 		}
 	}
