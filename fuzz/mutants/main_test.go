@@ -23,7 +23,7 @@ const source = "package a\n\nconst Two = 2\n"
 
 func newProject(t *testing.T) project {
 	p := project{t, t.TempDir()}
-	p.write("go.mod", "module example.com/m\n\ngo 1.26\n")
+	p.write("go.mod", "module example.com/m\n\ngo 1.25\n")
 	p.write("a/a.go", source)
 	return p
 }
