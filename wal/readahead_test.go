@@ -30,10 +30,14 @@ func (l *testLog) fillWith(n, size int) *testLog {
 	return l
 }
 
-// readerAhead returns a reader after record 200. It has read all the pieces that it wants.
+// readerAhead returns a reader after record 200. Its helper has read all the pieces that it wants, or waits
+// for the disk. A reader that overtakes its helper reads later pieces itself, so this one lets the helper go first.
 func (l *testLog) readerAhead() *Reader {
-	r := l.reader(1, 200)
-	synctest.Wait()
+	r := l.readerAt(1)
+	for lsn := LSN(1); lsn <= 200; lsn++ {
+		l.steps(r, lsn, lsn)
+		synctest.Wait()
+	}
 	return r
 }
 
