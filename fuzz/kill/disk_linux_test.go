@@ -31,6 +31,8 @@ func (f fileSystem) kind() string { return strings.TrimPrefix(strings.Fields(f.m
 const (
 	ext4Size = 128 << 20
 	xfsSize  = 320 << 20 // mkfs.xfs makes none below 300 MiB
+
+	btrfsSize = 256 << 20
 )
 
 // fileSystems are those whose power is cut.
@@ -159,6 +161,33 @@ func (d *disk) on() {
 	require.NoError(d.t, syscall.Unmount(cut, 0))
 	require.NoError(d.t, err)
 	d.run("sync", "-f", d.dir)
+}
+
+// cutNow cuts the power of any file system that nobody writes to, and switches it on again. The disk
+// then has what the kernel had written to it.
+func (d *disk) cutNow() {
+	d.t.Helper()
+	for whole := false; !whole; {
+		before, _ := d.writes()
+		d.run("cp", "--sparse=always", d.image, d.image+".cut")
+		after, busy := d.writes()
+		whole = after == before && !busy // or the copy may mix two moments
+	}
+	require.NoError(d.t, syscall.Unmount(d.dir, 0))
+	d.run("losetup", "--detach", d.dev)
+	d.dev = ""
+	require.NoError(d.t, os.Rename(d.image+".cut", d.image))
+	d.attach()
+	d.mountIt()
+}
+
+// writes returns how many writes and discards the device has completed, and whether a request is under way.
+// The fields are those of Documentation/block/stat.rst in Linux.
+func (d *disk) writes() (completed string, busy bool) {
+	text, err := os.ReadFile(filepath.Join("/sys/block", filepath.Base(d.dev), "stat"))
+	require.NoError(d.t, err)
+	fields := strings.Fields(string(text))
+	return fields[4] + " " + fields[11], fields[8] != "0"
 }
 
 // copyTree copies the files of a file system that nobody has looked after. A name whose

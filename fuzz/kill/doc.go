@@ -45,4 +45,10 @@
 // The last way needs root, loop devices, e2fsprogs, xfsprogs and the flag -powercut. It tries four
 // journal modes of ext4, and verifies the rules of package vfs for file systems against a real kernel.
 // It cannot find a missing flush of the device: the device keeps all that the kernel has written to it.
+//
+// # The simulated disk beside a kernel
+//
+// With the same flag and btrfs-progs, TestSimulationAllowsWhatTheKernelLeaves makes random calls on
+// the simulated disk and on ext4, XFS and btrfs. Then it cuts the power between two calls. The rules of
+// the simulation must allow the names, sizes and bytes that the kernel has left.
 package kill

@@ -17,16 +17,21 @@ import (
 )
 
 var (
-	powerCut = flag.Bool("powercut", false, "cut the power of mounted file systems; needs root, loop devices, e2fsprogs and xfsprogs")
+	powerCut = flag.Bool("powercut", false, "cut the power of mounted file systems; needs root, loop devices, e2fsprogs, xfsprogs and btrfs-progs")
 	cuts     = flag.Int("cuts", 100, "how many times, for each file system")
 	powerFS  = flag.String("powerfs", "", "of which file systems, with commas; the default is all that can be trusted: see disk_linux_test.go")
 )
 
-// askedFor skips the test unless power cuts were asked for, and returns of what.
-func askedFor(t *testing.T) (list []fileSystem) {
+// needMounts skips the test unless power cuts were asked for.
+func needMounts(t *testing.T) {
 	if !*powerCut {
-		t.Skip("NIGHT: it cuts the power of file systems: go test ./fuzz/kill -run PowerCut -powercut -cuts 500 -timeout 0 -v, as root")
+		t.Skipf("NIGHT: it cuts the power of file systems: go test ./fuzz/kill -run %s -powercut -timeout 0 -v, as root", t.Name())
 	}
+}
+
+// askedFor is needMounts, and returns the file systems.
+func askedFor(t *testing.T) (list []fileSystem) {
+	needMounts(t)
 	if *powerFS == "" {
 		return fileSystems
 	}

@@ -13,7 +13,7 @@ import (
 const module = "github.com/tidemark/tidemark"
 
 // core lists the packages that every test file may import, and package fuzz.
-const core = "internal/codec internal/codectest internal/view wal/machine wal/queue internal/queuefmt internal/machinefmt wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/child internal/scale internal/manual internal/need internal/rounds internal/sample internal/sampledisk internal/storetest internal/testheap wal/archive fuzz/damage fuzz/oracle fuzz/refdecoder"
+const core = "internal/codec internal/codectest internal/view wal/machine wal/queue internal/queuefmt internal/machinefmt wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/child internal/scale internal/manual internal/need internal/rounds internal/sample internal/sampledisk internal/storetest internal/testheap internal/thindisk wal/archive fuzz/damage fuzz/oracle fuzz/refdecoder"
 
 // A row is a package, with the packages that it may import.
 type row struct{ pkg, imports string }
@@ -87,6 +87,7 @@ var diagram = []row{
 	{"fuzz/damage", "fuzz/refdecoder internal/vfs/memfs internal/vfs"}, // for tests
 	{"fuzz/refdecoder", ""},                                            // must not share mistakes with package segment
 	{"internal/sampledisk", "wal/waltest internal/scale"},              // for tests
+	{"internal/thindisk", "internal/need"},                             // for tests
 	{"internal/storetest", "wal/archive"},                              // for tests
 	{"wal/archive", "internal/queuefmt internal/machinefmt wal wal/streams internal/codec internal/streamop wal/internal/source wal/internal/chain recovery segment internal/archivefile internal/vfs"},
 	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/queuefmt internal/owner internal/spin segment internal/vfs"},
@@ -143,7 +144,7 @@ var diagram = []row{
 //
 // An entry is a package, a package with all packages below it (x/...), or a pattern of file names.
 var restricted = map[string]string{
-	"os":              "internal/vfs/... internal/codec/key.go internal/child internal/human internal/manual internal/need internal/sample internal/sampledisk internal/scale wal/files wal/archive fuzz/combined fuzz/kill fuzz/mutants " + programs,
+	"os":              "internal/vfs/... internal/codec/key.go internal/child internal/human internal/manual internal/need internal/sample internal/sampledisk internal/scale internal/thindisk wal/files wal/archive fuzz/combined fuzz/kill fuzz/mutants " + programs,
 	"sync":            "wal/... internal/codec internal/codectest internal/spin internal/storetest internal/vfs/... fuzz/... " + programs,
 	"sync/atomic":     "wal/... internal/codec internal/vfs/... fuzz/... index " + programs,
 	"reflect":         "wal/machine/options.go fuzz/... " + programs,
@@ -152,7 +153,7 @@ var restricted = map[string]string{
 	"encoding/binary": "examples/... bench/internal/minimal segment index internal/queuefmt internal/machinefmt internal/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/streamop internal/human internal/unhash internal/vfs/... wal/internal/supply/supply.go cmd/walctl/internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder",
 
 	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/queuefmt internal/unhash internal/view",
-	"golang.org/x/sys":             "internal/vfs",
+	"golang.org/x/sys":             "internal/vfs fuzz/kill/history_linux_test.go",
 	testify:                        "",
 }
 
