@@ -32,21 +32,21 @@ readonly everything='*.go *go.mod *go.sum *go.work'
 
 part gate 'the gate itself, so that a release has passed both' 'bash .ci/run' ''
 part lint 'go vet for five platforms, and staticcheck for the tools and the other systems' lint_everything "$everything .ci/checks.sh"
-part log 'the log and walctl at scale ci, with Chromium' log_at_ci "$log cmd bench" fuzz/oracle
+part log 'the log and walctl at scale ci, with Chromium and real write errors' log_at_ci "$log cmd bench" fuzz/oracle
 part crashes 'crashes, damage and kills at scale ci' crashes_at_ci "$root"
 part model 'the log against its model, and linearizable histories' 'go test -C fuzz/model . -scale ci -timeout 30m' fuzz/model "$log fuzz/oracle"
 part engines "Pebble and goleveldb in waltest's crash test" 'go test -C bench/engines ./crashtest -scale ci -v -timeout 30m' 'bench/engines/crashtest bench/engines/go.mod' "$log"
 part machines '20,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine' 'cmd fuzz/combined fuzz/oracle' "$log"
 part queues '20,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue' 'cmd fuzz/combined fuzz/oracle' "$log"
 part codecs 'the crash tests with five codecs' with_codecs 'fuzz :!fuzz/mutants adapter/compress' "$log"
-part kernel 'power cuts and odd situations on real file systems, and a soak' on_real_systems 'fuzz/kill fuzz/world fuzz/soak fuzz/histories' "$log"
+part kernel 'real file systems: power cuts, the simulated disk beside them, odd situations, and a soak' on_real_systems 'fuzz/kill fuzz/world fuzz/soak fuzz/histories' "$log"
 part nobody 'go test ./... as the user nobody, on a tmpfs, with a space in its path' as_nobody "$root"
 part wine 'the log and walctl for Windows' 'bash .ci/wine ./wal/... ./segment ./index ./recovery ./internal/... ./cmd/... -timeout 30m' "$log cmd .ci/wine"
-part processors 'the format on 32-bit and big-endian processors' on_other_processors 'index segment recovery fuzz :!fuzz/mutants' "$log"
+part processors 'the format and recovery on arm64, 386 and s390x, which continue the logs of each other' on_other_processors 'index segment recovery fuzz :!fuzz/mutants' "$log cmd"
 part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter .ci/seaweedfs' "$log cmd service"
 part collector "the OpenTelemetry collector's own tests on adapter/otel, and 20 kills of a real collector" with_collector 'adapter/otel bench/engines/otel bench/engines/go.mod' "$log adapter/compress"
 part backlog 'the start of wal/queue and of adapter/otel after a kill, with 1 GiB and 10 GiB' large_backlogs 'bench/engines/otel bench/engines/go.mod' "$log adapter/otel"
-part service 'the server at scale ci, with Chromium' service_at_ci 'service docs/cluster' "$below_service"
+part service 'the server at scale ci, with Chromium and real write errors' service_at_ci 'service docs/cluster' "$below_service"
 part simulation 'the cluster with 1,000 seeds, and 3,000 with transactions' simulations service/cluster "$below_service service"
 part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"
 part rig 'each row of the fault rig, at a tenth of its size' short_rig service/faults "$below_service service"
@@ -92,6 +92,7 @@ for target in OpenDir:13m Rescue:13m RecoverStructured:13m OpScript:13m StreamOp
 	FrameDecode:20000000x GroupDecode:20000000x SegmentHeader:24000000x Front:20000000x IndexDecode:8000000x Differential:1000000x; do
 	long_part "fuzz-${target%:*}" "that target of ./fuzz, for ${target#*:}" "fuzz/run-targets.sh ${target#*:} Fuzz${target%:*}" "$root"
 done
+long_part ppc64 'the format and recovery on a second big-endian processor' 'on_other_processors ppc64' 'index segment recovery fuzz :!fuzz/mutants' "$log cmd"
 long_part soak 'two hours of load, with kills and full disks' 'go run ./fuzz/soak -for 2h' 'fuzz/soak fuzz/kill' "$log"
 for n in 0 1 2 3 4 5 6 7 8 9; do
 	long_part seeds-$((n + 1)) '10,000 seeds of the cluster' \
@@ -104,10 +105,13 @@ long_part full-rig 'each row of the fault rig, at its full size' 'rig -row all' 
 
 mutants() {
 	need_chromium
+	need_xfs
 	go run ./fuzz/mutants "$@"
 }
 
 need_chromium() { need chromium chromium; }
+
+need_xfs() { need mkfs.xfs xfsprogs; }
 
 need_java() {
 	need javac default-jdk-headless
@@ -139,6 +143,7 @@ lint_everything() {
 
 log_at_ci() {
 	need_chromium
+	need_xfs
 	# shellcheck disable=SC2046
 	TEST_SCALE=ci go test $(go list ./wal ./... | grep -vE "^$module/(fuzz|examples)") -timeout 30m # the slowest first
 }
@@ -165,15 +170,17 @@ with_codecs() {
 }
 
 power_cuts() {
-	need mkfs.xfs xfsprogs
+	need_xfs
 	go test ./fuzz/kill -timeout 0 -v -run PowerCut -powercut "$@"
 }
 
 on_real_systems() {
 	step 'power cuts'
 	power_cuts -cuts 20
-	step 'odd situations'
+	step 'the simulated disk beside the kernel'
 	need mkfs.btrfs btrfs-progs
+	go test ./fuzz/kill -v -run SimulationAllows -powercut
+	step 'odd situations'
 	need mksquashfs squashfs-tools
 	need mkfs.erofs erofs-utils
 	TEST_MOUNTS=1 go test ./wal/machine -run RealFileSystems
@@ -199,7 +206,7 @@ as_nobody() (
 
 on_other_processors() {
 	need qemu-s390x-static qemu-user-static
-	bash fuzz/arch.sh
+	bash fuzz/arch.sh "$@"
 }
 
 # adapters lists the directories of the published adapters.
@@ -228,6 +235,7 @@ large_backlogs() { go run -C bench/engines ./otel/backlog -dir "$work"; }
 
 service_at_ci() {
 	need_chromium
+	need_xfs
 	cd service
 	# shellcheck disable=SC2046
 	TEST_SCALE=ci go test $(go list ./engine ./... ./bench/browser | grep -vxF "$module/service/cluster") -timeout 30m
