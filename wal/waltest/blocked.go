@@ -1,93 +1,100 @@
 package waltest
 
 import (
-	"fmt"
 	"runtime"
-	"runtime/debug"
 	"strings"
 	"time"
 )
 
-// task is a function of the user on a goroutine of its own.
-type task struct {
-	done    chan struct{}
-	aborted *abort // set before done is closed
+// This file tells a slow function from one that waits, by the text of stack traces. A timer cannot do that. It would
+// also never fire in a bubble of testing/synctest while a goroutine waits for a mutex.
+
+// family is a goroutine and its descendants. The value is the number of that goroutine in a stack trace.
+type family string
+
+func thisFamily() family {
+	buf := make([]byte, 64)
+	return family(strings.Fields(string(buf[:runtime.Stack(buf, false)]))[1])
 }
 
-// mostSpin bounds the wait for a function that neither returns nor blocks. It may spin until its caller goes on.
-const mostSpin = 2 * time.Second
+// progress is the outcome of a wait for an event.
+type progress int
 
-// runAlone starts fn, and returns once fn has ended or waits for another goroutine. So the caller does not run beside fn,
-// and yet cannot deadlock with it. A timer could not tell a slow fn from one that waits, and would never fire in a
-// bubble of testing/synctest while fn waits for a mutex.
-func runAlone(fn func()) *task {
-	t, started := &task{done: make(chan struct{})}, make(chan string, 1)
-	go func() {
-		defer close(t.done)
-		defer func() {
-			if p := recover(); p != nil {
-				t.aborted.what = fmt.Sprint("panic: ", p)
-			}
-			if t.aborted != nil {
-				t.aborted.stack = string(debug.Stack())
-			}
-		}()
-		t.aborted = &abort{what: "ended its goroutine"}
-		started <- goroutineID()
-		fn()
-		t.aborted = nil
-	}()
-	id, start := <-started, time.Now()
-	for yields := 1; !t.hasEnded(); yields++ {
-		runtime.Gosched()
-		if yields%4096 == 0 && (isBlocked(id) || time.Since(start) > mostSpin) { // isBlocked stops the world
-			break
+const (
+	happened progress = iota
+	blocked           // each goroutine waits
+	spinning          // the wait has reached its bound; a goroutine may poll until the caller goes on
+)
+
+const (
+	firstLook  = 1 << 12 // yields before await looks at the stacks; that stops the world, so the number doubles
+	sureLooks  = 3       // in a row, since a goroutine may wait briefly for one of another family
+	mostSpin   = 2 * time.Second
+	mostYields = 1 << 19 // the bound in a bubble, where the clock stands still
+)
+
+// await returns once event is closed, or the family cannot go on.
+func (f family) await(event <-chan struct{}) progress {
+	start, nextLook, looks := time.Now(), firstLook, 0
+	for yields := 0; !isClosed(event); yields++ {
+		elapsed := time.Since(start)
+		switch {
+		case looks == sureLooks:
+			return blocked
+		case elapsed > mostSpin, elapsed == 0 && yields == mostYields:
+			return spinning
+		case yields == nextLook && f.isBlocked():
+			nextLook += firstLook
+			looks++
+		case yields == nextLook:
+			nextLook *= 2
+			looks = 0
 		}
+		runtime.Gosched()
 	}
-	return t
+	return happened
 }
 
-func (t *task) hasEnded() bool {
+func isClosed(event <-chan struct{}) bool {
 	select {
-	case <-t.done:
+	case <-event:
 		return true
 	default:
 		return false
 	}
 }
 
-// wait returns after the function, and repeats its panic.
-func (t *task) wait() {
-	<-t.done
-	if t.aborted != nil {
-		panic(*t.aborted)
-	}
-}
-
-// goroutineID returns the number that this goroutine has in a stack trace.
-func goroutineID() string {
-	buf := make([]byte, 64)
-	return strings.Fields(string(buf[:runtime.Stack(buf, false)]))[1]
-}
-
-// isBlocked reports whether the goroutine waits, and so do those that it has started, such as the workers of a compressor.
-func isBlocked(id string) bool {
+// isBlocked reports whether each goroutine of the family waits. It misses those whose parent has ended.
+func (f family) isBlocked() bool {
+	parents, busy := map[family]family{}, []family(nil)
 	for stack := range strings.SplitSeq(allStacks(), "\n\n") {
-		related := strings.HasPrefix(stack, "goroutine "+id+" ") || strings.Contains(stack, " in goroutine "+id+"\n")
-		if related && !waits(stack) {
-			return false
+		id, _, _ := strings.Cut(strings.TrimPrefix(stack, "goroutine "), " ")
+		_, creator, _ := strings.Cut(stack, " in goroutine ")
+		parent, _, _ := strings.Cut(creator, "\n")
+		parents[family(id)] = family(parent)
+		if !waits(stack) {
+			busy = append(busy, family(id))
+		}
+	}
+	for _, id := range busy {
+		for ; id != ""; id = parents[id] {
+			if id == f {
+				return false
+			}
 		}
 	}
 	return true
 }
 
-// waits reports whether the stack is that of a goroutine that waits for a channel, a lock or a timer.
+// waits reports whether the stack is that of a goroutine that waits for a channel, a lock or a timer, or in await.
 func waits(stack string) bool {
 	_, status, _ := strings.Cut(stack, "[")
-	if strings.HasPrefix(status, "sync.") {
-		return !strings.Contains(stack, "waltest.(*Disk).handle") // the disk's locks are free again soon
+	for _, reason := range []string{"chan ", "select", "sync.", "sleep"} {
+		if strings.HasPrefix(status, reason) {
+			return true
+		}
 	}
-	return strings.HasPrefix(status, "chan ") || strings.HasPrefix(status, "select") || strings.HasPrefix(status, "sleep")
+	return strings.Contains(stack, "waltest.family.await(")
 }
 
 func allStacks() string {

@@ -42,7 +42,8 @@ type Disk struct {
 
 	killed atomic.Bool // set under turn, and never cleared
 
-	syncTime atomic.Int64 // nanoseconds
+	syncTime   atomic.Int64 // nanoseconds
+	quickSyncs atomic.Bool  // syncTime has no effect: see saveWatcher
 }
 
 // New returns an empty file system. sector is 512 or 4096, the size in bytes of the pieces that
@@ -154,7 +155,7 @@ func (d *Disk) SetSyncTime(took time.Duration) { d.syncTime.Store(int64(took)) }
 
 // handle is called for every call.
 func (d *Disk) handle(c vfs.Call, do func(int) (int, error)) (int, error) {
-	if c.Op == vfs.Sync {
+	if c.Op == vfs.Sync && !d.quickSyncs.Load() {
 		time.Sleep(time.Duration(d.syncTime.Load()))
 	}
 	if !c.Op.Mutates() && c.Op != vfs.Lock { // Lock may create a file

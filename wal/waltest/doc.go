@@ -41,13 +41,16 @@
 // # A machine whose snapshot shares memory
 //
 // If the engine uses package machine, Run first looks for a Snapshot that shares memory with the
-// state. It repeats the work for each call of a machine, or for the first and Test.Sample others.
-// Before that call it takes an extra snapshot, but writes it only when a machine next saves or
-// closes, or when Apply waits for it. Check then gets that snapshot alone, and a history without
-// the later writes. Run blames Snapshot only if Check fails, and passes a snapshot of the same state
-// that was written at once. The test ends with that failure.
+// state. It repeats the work for the first call of a machine, and for up to 32 others, or Test.Sample
+// if that is less. Before that call it takes an extra snapshot, but writes it only when a machine next
+// saves or closes, or when the whole engine waits. Check then gets that snapshot alone, and a history
+// without the later writes. Run blames Snapshot only if Check fails, and passes a snapshot of the same
+// state that was written at once. The test ends with that failure.
 //
 // The flush of a machine's Store runs late in the same way. Check gets the files that it leaves.
+//
+// If the function of a save sleeps or waits for Work, or if Apply polls for its end, Run ends the
+// search and logs that. [Disk.SetSyncTime] has no effect on the work during the search.
 //
 // # How Run finds the cause
 //

@@ -42,8 +42,8 @@ func (x *explorer[E]) explore() error {
 	if err := x.canFail(calm); err != nil {
 		return err
 	}
-	if batches, _ := calm.saves.result(); batches > 0 {
-		if x.findSharing(batches) {
+	if run := calm.saves.result(); run.batches > 0 {
+		if x.findSharing(run) {
 			return nil
 		}
 		calm, ok = x.start(plan{}) // now saves may run beside Apply

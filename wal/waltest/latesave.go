@@ -12,18 +12,24 @@ import (
 //
 // It runs the function of each ordinary save at once. So Apply never runs beside it, and a shared map cannot end the
 // process. Before one batch it begins an extra save, as the machine itself may. It holds back the function of that save
-// until a machine saves or closes, or an Apply waits. So two saves never overlap, and each function is called once.
+// until a machine saves or closes, or the engine waits. So two saves never overlap, and each function is called once.
 type saveWatcher struct {
 	// Set at creation, then read-only.
 	plan   plan // lateSave and earlySave have the number of the batch in Target.Nth
 	disk   *Disk
 	writes *Writes
+	engine family // has the goroutines of Open and Work
 
 	lock    chan struct{} // held during a hook; not a mutex, so that time passes in a bubble
-	batches int           // so far
-	running []*task       // the functions of saves that have blocked
 	release func()        // runs the function of the extra save; nil: none is held back
-	extra   *extraSave    // once its function has run
+	seen    watchedRun
+}
+
+// watchedRun is the result of a saveWatcher.
+type watchedRun struct {
+	batches int
+	extra   *extraSave // once its function has run
+	stalled bool       // the function of a save has waited, or an Apply has polled; no extra save begins after that
 }
 
 // extraSave is the outcome of a save whose function was held back.
@@ -36,7 +42,7 @@ type extraSave struct {
 
 // watchSaves gives the machines on d a saveWatcher.
 func watchSaves(d *Disk, w *Writes, p plan) *saveWatcher {
-	s := &saveWatcher{plan: p, disk: d, writes: w, lock: make(chan struct{}, 1)}
+	s := &saveWatcher{plan: p, disk: d, writes: w, engine: thisFamily(), lock: make(chan struct{}, 1)}
 	d.fs = savewatch.With(d.fs, s)
 	return s
 }
@@ -45,11 +51,10 @@ func (s *saveWatcher) enter() { s.lock <- struct{}{} }
 
 func (s *saveWatcher) leave() { <-s.lock }
 
-// result returns the number of batches, and the extra save or nil.
-func (s *saveWatcher) result() (int, *extraSave) {
+func (s *saveWatcher) result() watchedRun {
 	s.enter()
 	defer s.leave()
-	return s.batches, s.extra
+	return s.seen
 }
 
 func (s *saveWatcher) now() moment {
@@ -58,21 +63,31 @@ func (s *saveWatcher) now() moment {
 	return moment{state: s.disk.core.State(), history: s.writes.history()}
 }
 
-// start runs the function of a save until it ends or blocks. Requires lock.
+// start runs the function of a save until it ends or waits. Requires lock.
 func (s *saveWatcher) start(write func()) *task {
-	t := runAlone(write)
-	if !t.hasEnded() {
-		s.running = append(s.running, t)
+	t := startTask(write)
+	if s.seen.stalled { // the search ends anyway
+		return t
 	}
+	outcome := s.engine.await(t.done)
+	s.seen.stalled = outcome != happened
 	return t
 }
 
-// isSaving reports whether the function of a save still runs. Requires lock.
-func (s *saveWatcher) isSaving() bool {
-	for len(s.running) > 0 && s.running[0].hasEnded() {
-		s.running = s.running[1:]
+// hold keeps finish for finishExtra. Work may wait for the save, for example for a lock that it holds. So a goroutine
+// calls finishExtra once the whole engine waits. Requires lock.
+func (s *saveWatcher) hold(finish func()) {
+	released := make(chan struct{})
+	s.release = func() {
+		close(released)
+		finish()
 	}
-	return len(s.running) > 0
+	go func() {
+		s.engine.await(released)
+		s.enter()
+		defer s.leave()
+		s.finishExtra()
+	}()
 }
 
 // finishExtra runs the function that is held back, if there is one. Requires lock.
@@ -99,9 +114,10 @@ type watchedMachine struct {
 func (m *watchedMachine) BeforeBatch(lsn wal.LSN) {
 	m.enter()
 	defer m.leave()
-	m.batches++
+	m.seen.batches++
+	m.disk.quickSyncs.Store(true) // a flush that sleeps would count as one that waits
 	switch {
-	case m.plan.Mishap == watchedSaves || m.batches-1 != m.plan.Target.Nth || m.isSaving():
+	case m.plan.Mishap == watchedSaves || m.seen.batches-1 != m.plan.Target.Nth || m.seen.stalled:
 	case m.machine.IsStore:
 		m.holdFlush(lsn)
 	default:
@@ -117,7 +133,7 @@ func (m *watchedMachine) holdSnapshot(lsn wal.LSN) {
 	for _, w := range []io.Writer{io.Discard, &early} {
 		write := m.machine.Freeze(lsn)
 		writing := m.start(func() { err = write(w) })
-		if !writing.hasEnded() || writing.aborted != nil || err != nil {
+		if m.seen.stalled || writing.aborted != nil || err != nil {
 			return
 		}
 	}
@@ -129,13 +145,13 @@ func (m *watchedMachine) holdSnapshot(lsn wal.LSN) {
 	moments := []moment{m.changed, since}
 
 	held := m.machine.Freeze(lsn)
-	m.release = func() {
-		writing := runAlone(func() { err = held(&late) })
+	m.hold(func() {
+		writing := startTask(func() { err = held(&late) })
 		<-writing.done
 		if err == nil { // a save may fail
-			m.extra = &extraSave{m.machine, early.Bytes(), late.Bytes(), writing.aborted, moments}
+			m.seen.extra = &extraSave{m.machine, early.Bytes(), late.Bytes(), writing.aborted, moments}
 		}
-	}
+	})
 }
 
 // holdFlush begins a save of a store. Under the plan earlySave it flushes at once. Requires lock.
@@ -145,17 +161,17 @@ func (m *watchedMachine) holdFlush(lsn wal.LSN) {
 	write := m.machine.Freeze(lsn)
 	flush := func() { err = write(io.Discard) }
 	if m.plan.Mishap == earlySave {
-		flushing = runAlone(flush)
+		flushing = m.start(flush)
 	}
-	m.release = func() {
+	m.hold(func() {
 		if flushing == nil {
-			flushing = runAlone(flush)
+			flushing = startTask(flush)
 		}
 		<-flushing.done
 		if err == nil { // a save may fail
-			m.extra = &extraSave{Machine: m.machine, aborted: flushing.aborted, moments: []moment{m.now()}}
+			m.seen.extra = &extraSave{Machine: m.machine, aborted: flushing.aborted, moments: []moment{m.now()}}
 		}
-	}
+	})
 }
 
 func (m *watchedMachine) Apply(apply func()) {
@@ -168,13 +184,17 @@ func (m *watchedMachine) Apply(apply func()) {
 	if m.release == nil {
 		apply()
 	} else {
-		applying := runAlone(apply)
-		if !applying.hasEnded() { // it may wait for a lock that the save holds
+		applying := startTask(apply)
+		outcome := m.engine.await(applying.done)
+		if outcome != happened { // it may wait for a lock that the save holds
 			m.finishExtra()
+		}
+		if outcome == spinning { // each further run would take as long
+			m.seen.stalled = true
 		}
 		applying.wait()
 	}
-	if m.batches <= m.plan.Target.Nth {
+	if m.seen.batches <= m.plan.Target.Nth {
 		m.changed = m.now()
 	}
 }

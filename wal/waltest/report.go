@@ -17,6 +17,7 @@ type Report struct {
 	Failures []Failure // one of each kind, in the order in which they were found
 
 	replayed bool
+	stalled  bool // the search for shared memory has ended early
 }
 
 // String returns the counts and all failures.
@@ -29,8 +30,12 @@ func (r Report) String() string {
 }
 
 func (r Report) summary() string {
-	return fmt.Sprintf("power cuts: %d, images: %d, troubles: %d, kinds of failure: %d",
+	text := fmt.Sprintf("power cuts: %d, images: %d, troubles: %d, kinds of failure: %d",
 		r.Cuts, r.Images, r.Troubles, len(r.Failures))
+	if r.stalled {
+		text += "\nThe search for shared memory has ended early: the function of a save waits, or Apply polls."
+	}
+	return text
 }
 
 // Failure is the first failure of its kind. Within a kind, the causes and the first lines of the

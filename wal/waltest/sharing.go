@@ -1,6 +1,7 @@
 package waltest
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -13,13 +14,28 @@ import (
 // memory that it never changes. So Check is the judge: the save must fail it if its function runs late, and pass it if
 // that function runs at once.
 
-// findSharing holds back a save before each of the batches, in a run of its own. It reports whether that has found the bug.
-func (x *explorer[E]) findSharing(batches int) bool {
-	for _, n := range slices.Compact(append([]int{0}, x.sample(batches)...)) { // the first has the most changes after it
-		found := x.saveLate(n)
-		if found || x.hung {
-			x.hung = false // a test may stop its saves at a gate, and not expect an extra one. Other hangs come again
-			return found
+// mostLateSaves bounds the runs of the search. A run for each batch would take quadratic time.
+const mostLateSaves = 32
+
+// findSharing holds back a save before some batches of the calm run, each in a run of its own. It reports whether that
+// has found the bug.
+//
+// If the function of a save waits, the test may stop it at a gate. An extra save would upset that, so the search ends.
+func (x *explorer[E]) findSharing(calm watchedRun) bool {
+	x.report.stalled = calm.stalled
+	size := min(calm.batches, cmp.Or(x.Sample, mostLateSaves), mostLateSaves)
+	chosen := append(x.rand.Perm(calm.batches)[:size], 0) // the first has the most changes after it
+	slices.Sort(chosen)
+	for _, n := range slices.Compact(chosen) {
+		if x.report.stalled {
+			return false
+		}
+		if x.saveLate(n) {
+			return true
+		}
+		if x.hung { // at a gate that only an extra save reaches. Other hangs come again
+			x.hung = false
+			x.report.stalled = true
 		}
 	}
 	return false
@@ -66,8 +82,9 @@ func (x *explorer[E]) saveExtra(p plan) *extraSave {
 	if x.hung {
 		return nil
 	}
-	_, save := saves.result()
-	return save
+	run := saves.result()
+	x.report.stalled = run.stalled
+	return run.extra
 }
 
 // checkSave checks the engine on the files of m. A State gets the snapshot and no record, since a replay could hide the

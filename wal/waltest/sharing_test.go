@@ -416,28 +416,34 @@ func (f *filed) Save(lsn wal.LSN) func() error {
 	}
 }
 
-func TestStoreThatFlushesLaterRecordsIsFound(t *testing.T) {
-	type engine = *machine.Machine[*filed, int]
-	test := func(freeze func(*content) *content) waltest.Test[engine] {
-		return waltest.Test[engine]{
-			Open: func(d *waltest.Disk) (engine, error) {
-				return machine.OpenStore("db", &filed{newContent(), d, freeze}, &machine.Options{Log: smallLog(d.FS())})
-			},
-			Work: func(m engine, w *waltest.Writes) error {
-				return errors.Join(w.Do(adder(m)), m.Save(context.Background()), w.Do(adder(m)))
-			},
-			Check: func(m engine, h waltest.History) (err error) {
-				viewErr := m.View(func(f *filed) { err = f.check(h) })
-				return errors.Join(viewErr, err)
-			},
-			Sample: 2,
-		}
+type filedMachine = *machine.Machine[*filed, int]
+
+func filedTest(freeze func(*content) *content) waltest.Test[filedMachine] {
+	return waltest.Test[filedMachine]{
+		Open: func(d *waltest.Disk) (filedMachine, error) {
+			return machine.OpenStore("db", &filed{newContent(), d, freeze}, &machine.Options{Log: smallLog(d.FS())})
+		},
+		Work: func(m filedMachine, w *waltest.Writes) error {
+			return errors.Join(w.Do(adder(m)), m.Save(context.Background()), w.Do(adder(m)))
+		},
+		Check: func(m filedMachine, h waltest.History) (err error) {
+			viewErr := m.View(func(f *filed) { err = f.check(h) })
+			return errors.Join(viewErr, err)
+		},
+		Sample: 2,
 	}
-	blames(t, only(t, test(func(live *content) *content { return live })), "Save of *waltest_test.filed")
-	require.Empty(t, explore(t, test(func(live *content) *content {
-		frozen := live.clone()
-		return &frozen
-	})).Failures)
+}
+
+func keepLive(live *content) *content { return live }
+
+func copyLive(live *content) *content {
+	frozen := live.clone()
+	return &frozen
+}
+
+func TestStoreThatFlushesLaterRecordsIsFound(t *testing.T) {
+	blames(t, only(t, filedTest(keepLive)), "Save of *waltest_test.filed")
+	require.Empty(t, explore(t, filedTest(copyLive)).Failures)
 }
 
 // toggle is a state in which each second record undoes the one before. It shares its map only while that has a key.
