@@ -2,6 +2,7 @@ package memfs
 
 import (
 	"cmp"
+	"math/bits"
 	"slices"
 )
 
@@ -12,6 +13,9 @@ type fileSize struct {
 	bytes  int64
 	within bool // the file had it only during a call
 }
+
+// roundness is the exponent of the highest power of two that divides the size.
+func (s fileSize) roundness() int { return bits.TrailingZeros64(uint64(s.bytes)) }
 
 func largest(sizes []fileSize) int64 {
 	return slices.MaxFunc(sizes, func(a, b fileSize) int { return cmp.Compare(a.bytes, b.bytes) }).bytes
@@ -62,7 +66,8 @@ func (h *history) syncSize() {
 }
 
 // ShortEnds returns the picks that lose only the end of one file. The file then ends within the last
-// call that made it grow, at the first or the last boundary of a unit.
+// call that made it grow. That is at the first boundary of a unit, at the last, or at the roundest one,
+// since a format with blocks has its own cases there.
 func (s *State) ShortEnds() [][]int {
 	s.init()
 	var all [][]int
@@ -85,11 +90,14 @@ func (c *choice) shortEnds() []int {
 	if last < 0 {
 		return nil
 	}
-	first := last
+	first, roundest := last, last
 	for first > 0 && c.sizes[first-1].within {
 		first--
+		if c.sizes[first].roundness() > c.sizes[roundest].roundness() {
+			roundest = first
+		}
 	}
-	return slices.Compact([]int{first, last})
+	return slices.Compact([]int{first, roundest, last})
 }
 
 // EndsWithin reports whether picks end the file of p within a call, and returns its size then.

@@ -39,7 +39,7 @@ func TestShortEndsAreThoseOfTheLastGrowth(t *testing.T) {
 	c := memfs.NewCrash(4)
 	play(t, c, "create a", "syncdir .", "write a 0 AB")
 	require.Empty(t, c.State().ShortEnds())
-	play(t, c, "write a 2 CDEF", "write a 6 GHIJKLMNOPQR", "write a 18 S")
+	play(t, c, "write a 2 CDEF", "write a 6 GHIJKLMNOPQRSTUVWXYZ", "write a 26 A")
 	s := c.State()
 	var got []string
 	for _, picks := range s.ShortEnds() {
@@ -47,7 +47,7 @@ func TestShortEndsAreThoseOfTheLastGrowth(t *testing.T) {
 		got = append(got, fmt.Sprint(show(t, s.Image(picks), "."), " ", size, within))
 		require.Contains(t, picksOf(t, s, 32, 1), fmt.Sprint(picks))
 	}
-	require.Equal(t, []string{"a=ABCDEFGH 8 true", "a=ABCDEFGHIJKLMNOP 16 true"}, got)
+	require.Equal(t, []string{"a=ABCDEFGH 8 true", "a=ABCDEFGHIJKLMNOP 16 true", "a=ABCDEFGHIJKLMNOPQRSTUVWX 24 true"}, got)
 }
 
 func TestSizesWithinALargeWriteLeaveRoomForTheOthers(t *testing.T) {
