@@ -64,8 +64,10 @@ func isClosed(event <-chan struct{}) bool {
 	}
 }
 
-// isBlocked reports whether each goroutine of the family waits. It misses those whose parent has ended.
+// isBlocked reports whether each goroutine of f, and of the caller's family, waits. The caller need not be found in f,
+// since a stack names only the parent, and that may have ended.
 func (f family) isBlocked() bool {
+	own := thisFamily()
 	parents, busy := map[family]family{}, []family(nil)
 	for stack := range strings.SplitSeq(allStacks(), "\n\n") {
 		id, _, _ := strings.Cut(strings.TrimPrefix(stack, "goroutine "), " ")
@@ -78,7 +80,7 @@ func (f family) isBlocked() bool {
 	}
 	for _, id := range busy {
 		for ; id != ""; id = parents[id] {
-			if id == f {
+			if id == f || id == own {
 				return false
 			}
 		}
