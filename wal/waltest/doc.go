@@ -28,7 +28,7 @@
 //
 //   - the image that loses nothing, and the one that loses all unsynced changes
 //   - for each unsynced file and each unsynced name, the image that loses only that
-//   - for each file that has grown, two images in which it ends within its last write
+//   - for each file that has grown, up to three images in which it ends within its last write
 //   - Test.Images random ones, with torn writes and garbage
 //
 // For one image of each cut, Run also cuts the power at each call of the Open that recovers it.
