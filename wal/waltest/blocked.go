@@ -30,7 +30,7 @@ const (
 	firstLook  = 1 << 12 // yields before await looks at the stacks; that stops the world, so the number doubles
 	sureLooks  = 3       // in a row, since a goroutine may wait briefly for one of another family
 	mostSpin   = 2 * time.Second
-	mostYields = 1 << 19 // the bound in a bubble, where the clock stands still
+	mostYields = 1 << 21 // the bound in a bubble, where the clock stands still
 )
 
 // await returns once event is closed, or the family cannot go on.
