@@ -40,7 +40,7 @@ part machines '20,000 histories of state machines, with codecs, copies and troub
 part queues '20,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue' 'cmd fuzz/combined fuzz/oracle' "$log"
 part codecs 'the crash tests with five codecs' with_codecs 'fuzz :!fuzz/mutants adapter/compress' "$log"
 part kernel 'real file systems: power cuts, the simulated disk beside them, odd situations, and a soak' on_real_systems 'fuzz/kill fuzz/world fuzz/soak fuzz/histories' "$log"
-part nobody 'go test ./... as the user nobody, on a tmpfs, with a space in its path' as_nobody "$root"
+part nobody 'go test ./... with Go 1.27, as the user nobody, on a tmpfs, with a space in its path' as_nobody "$root"
 part wine 'the log and walctl for Windows' 'bash .ci/wine ./wal/... ./segment ./index ./recovery ./internal/... ./cmd/... -timeout 30m' "$log cmd .ci/wine"
 part processors 'the format and recovery on arm64, 386 and s390x, which continue the logs of each other' on_other_processors 'index segment recovery fuzz :!fuzz/mutants' "$log cmd"
 part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter .ci/seaweedfs' "$log cmd service"
@@ -49,7 +49,7 @@ part backlog 'the start of wal/queue and of adapter/otel after a kill, with 1 Gi
 part service 'the server at scale ci, with Chromium and real write errors' service_at_ci 'service docs/cluster' "$below_service"
 part simulation 'the cluster with 1,000 seeds, and 3,000 with transactions' simulations service/cluster "$below_service service"
 part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"
-part rig 'each row of the fault rig, at a tenth of its size' short_rig service/faults "$below_service service"
+part rig 'each row of the fault rig, at a tenth of its size' 'rig 0.1 2797597 227d60c6' service/faults "$below_service service"
 part deploy 'the unit, the chart and the Compose file as processes, and updates on the API server of Kubernetes' deployments service/deploy "$below_service service"
 part tagging 'a release in a scratch clone, with its packages' 'bash .ci/try-release' '.ci .goreleaser.yaml *go.mod *go.sum *go.work'
 part race-log 'the race detector for the core' 'race .' "$root"
@@ -101,7 +101,7 @@ done
 long_part transactions '50,000 seeds of the cluster with transactions' \
 	"go test -C service ./cluster $long_test -run ^TestTransactions\$" service/cluster "$below_service service"
 long_part conformance "over 100,000 requests, compared with Apache Kafka's answers" long_conformance 'service/internal/apache service/internal/kafka' "$below_service service"
-long_part full-rig 'each row of the fault rig, at its full size' 'rig -row all' service/faults "$below_service service"
+long_part full-rig 'each row of the fault rig, at its full size' 'rig 1 2797597 c99afd1c 227d60c6' service/faults "$below_service service"
 
 mutants() {
 	need_chromium
@@ -190,7 +190,9 @@ on_real_systems() {
 	go run ./fuzz/histories -for 30s
 }
 
-# as_nobody runs the README's command as a user who owns nothing but a copy of the checkout.
+readonly newest_go=go1.27.2
+
+# as_nobody runs the README's command as a user who owns nothing but copies of the checkout and of the newest Go.
 as_nobody() (
 	home=$(TMPDIR=/dev/shm mktemp -d)
 	trap 'chmod -R u+w "$home" && rm -rf "$home"' EXIT
@@ -198,9 +200,11 @@ as_nobody() (
 	git ls-files -z | xargs -0 cp --parents -t "$home/check out"
 	go mod download
 	GOPROXY=file://$(go env GOMODCACHE)/cache/download GOMODCACHE=$home/mod go mod download
+	goroot=$(GOTOOLCHAIN=$newest_go go env GOROOT)
+	cp -r "$goroot" "$home/goroot"
 	chown -R nobody: "$home"
 	cd "$home/check out"
-	setpriv --reuid=nobody --regid="$(id -gn nobody)" --clear-groups env -i PATH="$PATH" HOME="$home" TMPDIR="$home/tmp" \
+	setpriv --reuid=nobody --regid="$(id -gn nobody)" --clear-groups env -i PATH="$home/goroot/bin:$PATH" HOME="$home" TMPDIR="$home/tmp" \
 		GOMODCACHE="$home/mod" GOFLAGS="$GOFLAGS" GOPROXY=off GOTOOLCHAIN=local go test ./...
 )
 
@@ -257,21 +261,19 @@ long_conformance() {
 	TEST_SCALE=long PACKAGE=./conformance service/internal/apache/run.sh -run AnswersEqualKafkas -timeout 0 -v
 }
 
-# rig ARGUMENT... runs the fault rig. Its row "upgrade" begins once with each release that has a server.
+# rig SIZE RELEASE... runs the fault rig. Its row "upgrade" begins once with each of the releases.
 rig() {
-	local release
+	local release rows=all
 	need nft nftables
 	need ip iproute2
-	for release in 2797597 c99afd1c; do
+	for release in "${@:2}"; do
 		mkdir "$work/$release"
-		git archive $release | tar -x -C "$work/$release"
+		git archive "$release" | tar -x -C "$work/$release"
 		go build -C "$work/$release/service" -buildvcs=false -o "$work/$release/tidemark" ./cmd/tidemark
+		go run -C service ./faults -old "$work/$release/tidemark" -size "$1" -row $rows
+		rows=upgrade
 	done
-	go run -C service ./faults -old "$work/2797597/tidemark" "$@"
-	go run -C service ./faults -old "$work/c99afd1c/tidemark" "$@" -row upgrade
 }
-
-short_rig() { rig -row all -size 0.1; }
 
 deployments() {
 	need ip iproute2
