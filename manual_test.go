@@ -54,6 +54,8 @@ var releasedPages = []string{
 	"docs/architecture.md", "docs/cluster/deploy.md", "docs/library/archive.md#when-it-fails", "docs/library/backup.md",
 	"docs/library/codec.md", "docs/library/operating.md", "docs/library/space.md", "docs/library/streams.md",
 	"docs/library/tasks.md", "docs/server/deploy.md", "docs/server/http.md", "docs/server/start.md", "docs/testing.md",
+	"docs/adapters/otel.md", "docs/install.md", "docs/library/machine.md", "docs/library/queue.md", "docs/performance.md",
+	"docs/server/kafka.md", "docs/server/monitoring.md#alerts", "docs/server/monitoring.md#an-old-open-transaction",
 }
 
 func TestPathsThatReleasesNameStillExist(t *testing.T) {
