@@ -385,8 +385,10 @@ func refusesOtherDirectories(t *testing.T, by func(*testLog) *testLog) {
 // Damage to a checkpoint is never taken for an earlier end.
 func TestDamagedCheckpointIsRefused(t *testing.T) {
 	mem := memfs.NewMem()
-	l := open(t, Options{FS: withoutLinks(mem), SegmentSize: small}).fillSegments(4).fill(20)
-	want := l.checkpoint("copy")
+	var want view.View
+	bubble(t, Options{FS: withoutLinks(mem), SegmentSize: small}, func(_ *testing.T, l *testLog) { // marks would move the records
+		want = l.fillSegments(4).fill(20).checkpoint("copy")
+	})
 	last := "copy/" + lastSegment(t, mem, "copy")
 	for name, damage := range map[string]func(m *memfs.Mem, f vfs.File) error{
 		"cut":     func(_ *memfs.Mem, f vfs.File) error { return f.Truncate(5000) },

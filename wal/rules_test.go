@@ -458,24 +458,26 @@ func TestEmptyRecordIsARecord(t *testing.T) {
 // Rule 10, and the errors of a log that failed.
 
 func TestFailedLogGoesOnReading(t *testing.T) {
-	l, f := faultyLog(t, Options{SegmentSize: small})
-	l.fill(200)
-	active := l.Segments()[len(l.Segments())-1].Path // what is done in the background does not meet it
-	f.Set(memfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.WriteAt && c.Name == active }})
-	_, err := l.Append([]byte("x"))
-	require.ErrorIs(t, err, ErrUnknownOutcome)
-	require.ErrorIs(t, err, syscall.EIO)
-	for _, err := range []error{l.Err(), l.Sync(), l.Rotate(), l.TruncateFront(5), l.TruncateBack(5), l.Reset(5), second(l.Append(nil))} {
-		require.ErrorIs(t, err, ErrFailed)
+	synctest.Test(t, func(t *testing.T) {
+		l, f := faultyLog(t, Options{SegmentSize: small})
+		l.fill(200)
+		active := l.Segments()[len(l.Segments())-1].Path // what is done in the background does not meet it
+		f.Set(memfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.WriteAt && c.Name == active }})
+		_, err := l.Append([]byte("x"))
+		require.ErrorIs(t, err, ErrUnknownOutcome)
 		require.ErrorIs(t, err, syscall.EIO)
-	}
-	require.NotErrorIs(t, second(l.Append(nil)), ErrUnknownOutcome)
-	l.is(1, 200)
-	texts, err := collect(l.Follow(ctx, 199))
-	require.Len(t, texts, 2)
-	require.ErrorIs(t, err, ErrFailed)
-	require.ErrorIs(t, l.Close(), ErrFailed)
-	require.ErrorIs(t, l.Close(), ErrFailed)
+		for _, err := range []error{l.Err(), l.Sync(), l.Rotate(), l.TruncateFront(5), l.TruncateBack(5), l.Reset(5), second(l.Append(nil))} {
+			require.ErrorIs(t, err, ErrFailed)
+			require.ErrorIs(t, err, syscall.EIO)
+		}
+		require.NotErrorIs(t, second(l.Append(nil)), ErrUnknownOutcome)
+		l.is(1, 200)
+		texts, err := collect(l.Follow(ctx, 199))
+		require.Len(t, texts, 2)
+		require.ErrorIs(t, err, ErrFailed)
+		require.ErrorIs(t, l.Close(), ErrFailed)
+		require.ErrorIs(t, l.Close(), ErrFailed)
+	})
 }
 
 func TestFollowerIsWokenByAFailure(t *testing.T) {

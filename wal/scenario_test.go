@@ -254,23 +254,25 @@ func TestOpeningGroupWithoutSpaceLeavesAGapOfIDs(t *testing.T) {
 }
 
 func TestFailedSyncOfACutIsPoison(t *testing.T) {
-	full := false
-	l := open(t, Options{FS: vfs.Wrap(memfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
-		switch {
-		case full && onFile(vfs.WriteAt, segment1)(c):
-			n, _ := do(70)
-			return n, syscall.ENOSPC
-		case full && onFile(vfs.Sync, segment1)(c):
-			return 0, syscall.EIO
-		}
-		return do(int(c.Size))
-	})}).fill(2)
-	full = true
-	err := second(l.Append(make([]byte, 100)))
-	require.ErrorIs(t, err, ErrUnknownOutcome)
-	require.NotErrorIs(t, err, ErrNoSpace, "nobody knows whether it comes back")
-	require.ErrorIs(t, second(l.Append(nil)), ErrFailed)
-	l.is(1, 2)
+	synctest.Test(t, func(t *testing.T) {
+		full := false
+		l := open(t, Options{FS: vfs.Wrap(memfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
+			switch {
+			case full && onFile(vfs.WriteAt, segment1)(c):
+				n, _ := do(70)
+				return n, syscall.ENOSPC
+			case full && onFile(vfs.Sync, segment1)(c):
+				return 0, syscall.EIO
+			}
+			return do(int(c.Size))
+		})}).fill(2)
+		full = true
+		err := second(l.Append(make([]byte, 100)))
+		require.ErrorIs(t, err, ErrUnknownOutcome)
+		require.NotErrorIs(t, err, ErrNoSpace, "nobody knows whether it comes back")
+		require.ErrorIs(t, second(l.Append(nil)), ErrFailed)
+		l.is(1, 2)
+	})
 }
 
 // Which file is what.
