@@ -93,6 +93,7 @@ for target in OpenDir:13m Rescue:13m RecoverStructured:13m OpScript:13m StreamOp
 	long_part "fuzz-${target%:*}" "that target of ./fuzz, for ${target#*:}" "fuzz/run-targets.sh ${target#*:} Fuzz${target%:*}" "$root"
 done
 long_part ppc64 'the format and recovery on a second big-endian processor' 'on_other_processors ppc64' 'index segment recovery fuzz :!fuzz/mutants' "$log cmd"
+long_part repeats 'each quick concurrent test of the core, 1,000 times with 1, 2 and 8 processors' 'env TMPDIR=/dev/shm bash .ci/repeat' "$root .ci/repeat"
 long_part soak 'two hours of load, with kills and full disks' 'go run ./fuzz/soak -for 2h' 'fuzz/soak fuzz/kill' "$log"
 for n in 0 1 2 3 4 5 6 7 8 9; do
 	long_part seeds-$((n + 1)) '10,000 seeds of the cluster' \

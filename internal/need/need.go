@@ -15,7 +15,8 @@
 //   - Clusters on real sockets have real timers. If the machine stalls a leader for 500 ms, the test
 //     may meet an election.
 //
-// To find a rare failure, run the test alone with -count 1000, in more processes than there are processors.
+// To find a rare failure in the core, run bash .ci/repeat -run TEST PACKAGE on a busy machine. In another module, run
+// the test alone with -count 1000, in more processes than there are processors.
 package need
 
 import (
