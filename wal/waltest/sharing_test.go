@@ -173,9 +173,7 @@ func TestSnapshotThatSharesMemoryIsFoundAndExplained(t *testing.T) {
 			frozen := l.clone()
 			return func(w io.Writer) error {
 				frozen.List = make([]byte, frozen.Sum)
-				for i, n := range l.List {
-					frozen.List[i] = n
-				}
+				copy(frozen.List[:len(l.List)], l.List) // out of range once the list has grown
 				return frozen.encode(w)
 			}
 		},
