@@ -99,6 +99,9 @@ func recoverImage(img *memfs.Mem, opts wal.Options, pick uint64) (v View, rows [
 		full := img.Clone()
 		full.SetLimit(full.Used())
 		err = sameOn(full, opts, v, "on a full disk")
+		if vfs.IsFull(err) && !vfs.HasFile(img, filepath.Join(Dir, segment.FrontName)) {
+			err = nil // the crash came before there was a log, and a new one takes space
+		}
 	case 1:
 		o := opts
 		o.Recovery = wal.PointInTime
