@@ -88,7 +88,9 @@ func Salvage(front []byte, files map[string][]byte) []Record {
 			p.read()
 		}
 		for _, at := range p.places {
-			next = max(next, at.lsn)
+			if at.off <= p.end { // the LSNs of dead bytes are used again (4)
+				next = max(next, at.lsn)
+			}
 		}
 		found = slices.DeleteFunc(found, func(r Record) bool { return r.LSN >= p.first && !r.Meta || r.LSN > p.first }) // (6)
 		found = append(found, after(found, p.found)...)
