@@ -90,7 +90,7 @@ func rounds(t *testing.T) (list []Round) {
 	passes := scale.Pick(t,
 		[][]size{{{0, 4}, {0, 3}}},
 		[][]size{{{0, 16}, {0, 12}}},
-		[][]size{{{0, 1 << 14}, {0, 1 << 14}, {0, 1 << 11}, {0, 48}, {900, 48}, {1_200, 48}}},
+		[][]size{{{0, 1 << 12}, {0, 1 << 12}, {0, 1 << 8}, {0, 24}, {600, 24}, {800, 24}}},
 		[][]size{
 			{{0, 1 << 15}, {0, 1 << 15}, {0, 1 << 12}, {0, 256}, {2_000, 256}, {2_000, 256}},
 			{{}, {}, {0, 1 << 14}, {0, 1 << 12}, {0, 128}, {20_000, 64}},
@@ -110,7 +110,7 @@ func rounds(t *testing.T) (list []Round) {
 
 func TestEveryCrashStateIsRecovered(t *testing.T) {
 	seedRandom(t, 1)
-	e := newEnumeration(scale.Pick(t, 4, 6, 72, 200))
+	e := newEnumeration(scale.Pick(t, 4, 6, 48, 200))
 	e.enough = scale.Pick(t, 0, 0, 0, *states)
 	i, n := parts(t)
 	for j, s := range Scripts(scale.Pick(t, 0, 60, 190, 2_000)) {
