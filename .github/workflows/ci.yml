@@ -38,7 +38,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        go: [1.25.0, stable]
+        include:
+          - go: 1.25.0
+            flags: -cpu 1 # avoids a race in its testing/synctest: see docs/testing.md
+          - go: stable
     runs-on: ubuntu-24.04
     timeout-minutes: 75
     steps:
@@ -48,7 +51,7 @@ jobs:
           go-version: ${{ matrix.go }}
       # With auto, a module that needs a later Go gets exactly that of its go.mod.
       # With CI=false, a test skips if it needs root or a missing program. The gate runs those tests.
-      - run: GOTOOLCHAIN=auto CI=false bash .ci/test -published -count 1
+      - run: GOTOOLCHAIN=auto CI=false bash .ci/test -published -count 1 ${{ matrix.flags }}
 
   # The core alone, with the oldest Go that it supports.
   systems:
