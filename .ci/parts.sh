@@ -191,7 +191,7 @@ on_real_systems() {
 	go run ./fuzz/histories -for 30s
 }
 
-readonly newest_go=go1.27.2
+readonly newest_go=go1.27.5
 
 # as_nobody runs the README's command as a user who owns nothing but copies of the checkout and of the newest Go.
 as_nobody() (
