@@ -40,8 +40,12 @@ func TestRealWriteErrorsLoseNoAcknowledgedRecord(t *testing.T) {
 
 				d.Fail()
 				acknowledged := r.bounds().Next
-				if _, err := try(r.a(), batchAt(acknowledged, records), Conditions{}); err == nil {
+				_, err := try(r.a(), batchAt(acknowledged, records), Conditions{})
+				if c.journalWorks {
+					require.NoError(t, err)
 					acknowledged += records
+				} else {
+					require.Error(t, err)
 				}
 				require.Error(t, r.Close(), "no write has failed")
 				d.Heal()
