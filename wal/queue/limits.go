@@ -143,6 +143,8 @@ func (q *Queue) measure() error {
 		front := q.front()
 		stored, oldest, err := q.usageFrom(front)
 		switch {
+		case err != nil && q.isClosed(): // Close takes the segments from all readers
+			return wal.ErrClosed
 		case err != nil && front < q.log.FirstLSN():
 			continue
 		case err != nil:

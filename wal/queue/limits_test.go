@@ -3,12 +3,14 @@ package queue_test
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/queue"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -46,6 +48,34 @@ func TestBlockedPutsGoOnInTheirOrder(t *testing.T) {
 			r.ack("a", item.ID)
 		}
 		require.NoError(t, errors.Join(<-large, <-small))
+	})
+}
+
+func TestCloseEndsAPutThatMeasuresTheItems(t *testing.T) {
+	run(t, queue.Options{MaxBytes: 1 << 20, Log: wal.Options{SegmentSize: 16 << 10}}, func(t *testing.T, r *rig) {
+		for range 30 { // only a measurement reads all these segments
+			r.put(1, 10_000)
+		}
+		require.NoError(t, r.Close())
+		var holdsRead atomic.Bool
+		release := make(chan struct{})
+		r.opts.Log.FS = vfs.Wrap(r.disk.FS(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
+			if c.Op == vfs.ReadAt && holdsRead.Swap(false) {
+				<-release
+			}
+			return do(int(c.Size))
+		})
+		q, err := queue.Open("queue", &r.opts)
+		require.NoError(t, err)
+		r.Queue = q
+		pass(time.Second) // the background goes to sleep
+
+		holdsRead.Store(true)
+		put := r.blockedPut(t.Context(), 1) // the first one measures
+		closed := blocked(t, r.Close)
+		close(release)
+		require.ErrorIs(t, <-put, wal.ErrClosed)
+		require.NoError(t, <-closed)
 	})
 }
 
