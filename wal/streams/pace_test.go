@@ -16,9 +16,12 @@ import (
 func loaded(t *testing.T, gap time.Duration) (w *world, again func()) {
 	w = newWorld(t, wal.Options{SegmentSize: 4 << 20, FirstSegmentSize: 4 << 20})
 	st := w.add("a")
+	var took time.Duration // if the keeper has waited for one append too, the log expects it at the next, for 1 ms
 	again = func() {
-		time.Sleep(gap)
+		time.Sleep(gap - took)
+		start := time.Now()
 		w.ok(second(st.Append(make([]byte, applyEvery))))
+		took = time.Since(start)
 	}
 	again()
 	again()
