@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -196,11 +195,10 @@ func TestAQueueThatClosesAfterItsArchiverKeepsItsSegments(t *testing.T) {
 		o.queue, o.consumer = o.openQueue(o.disk.FS(), logDir)
 		o.Log = o.queue.Log()
 		o.work(30)
-		a, err := Start(o.Log, o.link, nil)
+		o.link.down()
+		a, err := Start(o.Log, o.link, &o.opts)
 		o.ok(err)
-		ended, cancel := context.WithCancel(o.t.Context())
-		cancel()
-		_ = a.Close(ended) // as if the store were down
+		require.ErrorIs(o.t, a.Close(o.t.Context()), errDown)
 		oldest := o.Segments()[0].Path
 		o.ok(o.queue.Close())
 		_, err = o.disk.Stat(oldest)
