@@ -308,10 +308,11 @@ func newLog(dir string, o Options) *Log {
 	if o.AwaitArchive {
 		await = l.chain.Keeps.Add(0)
 	}
+	owned := owner.Granted(&o.ownerPass) != 0
 	l.lender = func(refusal error) *Log { return &Log{l.openLog, cmp.Or(l.refusal, refusal)} }
 	l.attendant = func() { l.line.Attend() }
 	l.tap = func() *source.Log {
-		return &source.Log{FS: l.fs, Dir: dir, Codec: l.codec, Chain: l.chain, Line: l.line, Viewer: l.viewer, Await: await,
+		return &source.Log{FS: l.fs, Dir: dir, Codec: l.codec, Chain: l.chain, Line: l.line, Viewer: l.viewer, Await: await, Owned: owned,
 			Swept: func() { l.heldFrom(math.MaxUint64) },
 			Begin: l.begin, BeginPrefixed: l.beginPrefixed, SetMetaAside: l.setMetaAside}
 	}

@@ -155,6 +155,9 @@ func (h *history) start() {
 // stop ends the program in order.
 func (h *history) stop() {
 	h.closeArchiver()
+	if h.archive != nil && h.isOwned() {
+		time.Sleep(time.Second) // for its work in the background
+	}
 	if h.shape.isQueue {
 		h.observe()
 		h.must(h.saveBy(h.queued().queue.Close))

@@ -247,9 +247,15 @@ func (a *Archiver) Sync(ctx context.Context) error {
 // proofTime is a little longer than a log takes to prove its newest records durable, except under SyncNone.
 const proofTime = 250 * time.Millisecond
 
+// ownerGrace is the time that a program has to close the owner of a log, after the Archiver.
+const ownerGrace = time.Minute
+
 // Close calls [Archiver.Sync], stops the Archiver, and returns the error of Sync. Call it before you
-// close the log. Until Close, the log keeps what the archive lacks, also if the Archiver has stopped.
-// Later calls return [wal.ErrClosed], or the error that had stopped the Archiver.
+// close the log. Later calls return [wal.ErrClosed], or the error that had stopped the Archiver.
+//
+// Until Close, the log keeps what the archive lacks, also if the Archiver has stopped. A set of streams, a machine
+// and a queue truncate their logs by themselves. So these keep it for another minute, unless their disk is full.
+// Close them within that time.
 func (a *Archiver) Close(ctx context.Context) error {
 	a.writer.closing.Store(true)
 	err := a.Sync(ctx)
@@ -260,7 +266,17 @@ func (a *Archiver) Close(ctx context.Context) error {
 	case <-ended:
 	case <-ctx.Done(): // a call of a file system may hang
 	}
+	if a.log.Owned {
+		a.keep.Lapsing.Store(true)
+		time.AfterFunc(ownerGrace, a.endKeep)
+	} else {
+		a.endKeep()
+	}
+	return err
+}
+
+// endKeep lets the log drop the segments that the archive lacks.
+func (a *Archiver) endKeep() {
 	a.log.Chain.Keeps.Remove(a.keep)
 	a.log.Swept()
-	return err
 }

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"fmt"
+	"io/fs"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -188,20 +189,38 @@ func TestIdleQueueFreesItsFilesOnceTheArchiveHasThem(t *testing.T) {
 	})
 }
 
+// closeArchiverInOutage returns the path of a segment that the queue no longer needs, and that the archive lacks.
+func (o *outbox) closeArchiverInOutage() string {
+	o.link.down()
+	o.start()
+	o.work(60)
+	require.ErrorIs(o.t, o.archiver.Close(o.t.Context()), errDown)
+	return o.Segments()[0].Path
+}
+
 func TestAQueueThatClosesAfterItsArchiverKeepsItsSegments(t *testing.T) {
 	withOutbox(t, func(o *outbox) {
+		oldest := o.closeArchiverInOutage()
+		pass(ownerGrace - time.Second)
 		o.ok(o.queue.Close())
-		o.logOpts.AwaitArchive = true
-		o.queue, o.consumer = o.openQueue(o.disk.FS(), logDir)
-		o.Log = o.queue.Log()
-		o.work(30)
-		o.link.down()
-		a, err := Start(o.Log, o.link, &o.opts)
+		_, err := o.disk.Stat(oldest)
 		o.ok(err)
-		require.ErrorIs(o.t, a.Close(o.t.Context()), errDown)
-		oldest := o.Segments()[0].Path
-		o.ok(o.queue.Close())
-		_, err = o.disk.Stat(oldest)
-		o.ok(err)
+	})
+}
+
+func TestAQueueThatOutlivesItsArchiverDropsItsSegments(t *testing.T) {
+	withOutbox(t, func(o *outbox) {
+		oldest := o.closeArchiverInOutage()
+		pass(2 * ownerGrace)
+		_, err := o.disk.Stat(oldest)
+		require.ErrorIs(o.t, err, fs.ErrNotExist)
+	})
+}
+
+func TestAFullQueueDoesNotWaitForAClosedArchiver(t *testing.T) {
+	withOutbox(t, func(o *outbox) {
+		o.closeArchiverInOutage()
+		o.disk.SetLimit(o.disk.Used())
+		o.work(60)
 	})
 }

@@ -314,6 +314,58 @@ func TestArchiveGoesOnAfterAGap(t *testing.T) {
 	})
 }
 
+// reopenFindsNoGap closes the machine. Then it opens it, and continues the archive.
+func (o *original) reopenFindsNoGap(store archive.Store) {
+	o.close()
+	o.log.AwaitArchive = true
+	o.open("log")
+	a, err := archive.Start(o.Log(), store, &archive.Options{Logger: o.log.Logger})
+	require.NoError(o.t, err)
+	require.NoError(o.t, a.Close(o.t.Context()))
+	require.Zero(o.t, a.Status().Gaps)
+	text, err := o.restore(store, archive.RestoreOptions{})
+	require.NoError(o.t, err)
+	require.Equal(o.t, o.text, text)
+}
+
+// archiveOnce writes a record, uploads it, and closes the archiver.
+func (o *original) archiveOnce() archive.Store {
+	store := &objects{data: map[string]string{}}
+	a, err := archive.Start(o.Log(), store, &archive.Options{Logger: o.log.Logger})
+	require.NoError(o.t, err)
+	require.NoError(o.t, errors.Join(o.write(), a.Close(o.t.Context())))
+	return store
+}
+
+func TestSaveAfterTheArchiversCloseLeavesNoGap(t *testing.T) {
+	eachOriginal(t, func(t *testing.T, o *original) {
+		store := o.archiveOnce()
+		time.Sleep(59 * time.Second)
+		require.NoError(t, errors.Join(o.write(), o.Save(t.Context())))
+		if o.inSet {
+			require.NoError(t, o.set.Rewrite(t.Context()))
+		}
+		o.reopenFindsNoGap(store)
+	})
+}
+
+func TestLongSaveInCloseLeavesNoGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newOriginal(t, "log")
+		store := o.archiveOnce()
+		require.NoError(t, o.write())
+		o.midway = func() error {
+			time.Sleep(time.Hour)
+			return nil
+		}
+		saved := make(chan error, 1)
+		go func() { saved <- o.Save(t.Context()) }()
+		synctest.Wait()
+		o.reopenFindsNoGap(store)
+		require.NoError(t, <-saved)
+	})
+}
+
 // tally is a Store that counts its records.
 type tally struct{ n wal.LSN }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark/tidemark/internal/spin"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/savewatch"
+	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
 // Machine is an open state machine with the state S, whose changes have the result R. Its methods are safe
@@ -119,6 +120,9 @@ func (m *Machine[S, R]) Close() error { return m.close() }
 func (m *core) shutDown() error {
 	if m.unfollow != nil {
 		m.unfollow()
+	}
+	if m.opts.Set == nil { // the last save may outlast the time for which a closed archiver keeps segments
+		source.Of(m.log.files()).Chain.Keeps.Freeze()
 	}
 	m.mu.Lock()
 	m.mu.closed = true

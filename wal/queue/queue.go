@@ -96,7 +96,7 @@ func (q *Queue) shutDown() error {
 	q.saving.lock()
 	defer q.saving.unlock()
 	err := q.save(inLog)
-	if err == nil && !q.opts.Log.AwaitArchive { // the archiver closes first, and no longer keeps what it lacks
+	if err == nil {
 		_ = q.reclaim(worthRotation) // or the next Open does
 	}
 	return cmp.Or(err, q.log.Close())

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
 // This file drops the oldest segments. Three things must be durable before the log drops a position:
@@ -85,6 +86,9 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 	k := &s.keeper
 	refused := s.log.Stats().NoSpace // Err is nil while smaller appends fit
 	k.noteRefusals(refused)
+	if s.isFull() {
+		source.Of(s.log).Chain.Keeps.RemoveLapsing()
+	}
 	full := refused != k.refused || errors.Is(s.log.Err(), wal.ErrNoSpace)
 	released := s.isReleased()
 	if released {

@@ -14,13 +14,15 @@ type Keep struct {
 	From     atomic.Uint64 // id of the oldest segment that it keeps
 	Since    time.Time
 	Exceeded atomic.Bool // the log has dropped segments, since they had more than most bytes
+	Lapsing  atomic.Bool // its archiver is closed, so it ends soon
 	most     int64       // bytes; it keeps the newest segments that fit; 0: no limit
 }
 
 // Keeps has the keeps of a chain. It is safe for concurrent use.
 type Keeps struct {
-	mu   sync.Mutex
-	list []*Keep // is replaced, and never changed
+	mu     sync.Mutex
+	list   []*Keep // is replaced, and never changed
+	frozen bool
 }
 
 // Add returns a Keep of all segments, which keeps at most that many bytes; 0: any number.
@@ -36,7 +38,26 @@ func (k *Keeps) Add(most int64) *Keep {
 func (k *Keeps) Remove(keep *Keep) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if k.frozen {
+		return
+	}
 	k.list = slices.DeleteFunc(slices.Clone(k.list), func(other *Keep) bool { return other == keep })
+}
+
+// RemoveLapsing ends the keeps of closed archivers at once. It is for a full disk.
+func (k *Keeps) RemoveLapsing() {
+	for _, keep := range k.All() {
+		if keep.Lapsing.Load() {
+			k.Remove(keep)
+		}
+	}
+}
+
+// Freeze lets no keep end any more. It is for a log that will close.
+func (k *Keeps) Freeze() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.frozen = true
 }
 
 // All returns the keeps. The caller must not change the result.
