@@ -308,7 +308,7 @@ func newLog(dir string, o Options) *Log {
 	if o.AwaitArchive {
 		await = l.chain.Keeps.Add(0)
 	}
-	owned := owner.Granted(&o.ownerPass) != 0
+	owned := !o.ReadOnly && owner.Granted(&o.ownerPass) != 0
 	l.lender = func(refusal error) *Log { return &Log{l.openLog, cmp.Or(l.refusal, refusal)} }
 	l.attendant = func() { l.line.Attend() }
 	l.tap = func() *source.Log {

@@ -236,5 +236,6 @@ func (h *history) passDamage() {
 	h.appendToAll()
 	h.rotate()
 	h.dropAll()
+	time.Sleep(time.Minute + 5*time.Second) // a new archive must not get the segments that the queue has kept for the old one
 	h.judge()
 }

@@ -254,8 +254,8 @@ const ownerGrace = time.Minute
 // close the log. Later calls return [wal.ErrClosed], or the error that had stopped the Archiver.
 //
 // Until Close, the log keeps what the archive lacks, also if the Archiver has stopped. A set of streams, a machine
-// and a queue truncate their logs by themselves. So these keep it for another minute, unless their disk is full.
-// Close them within that time.
+// and a queue truncate their logs by themselves. So these keep it for another minute, unless their disk is full, or
+// you call Reclaim or Rewrite of the set. Close them within that time.
 func (a *Archiver) Close(ctx context.Context) error {
 	a.writer.closing.Store(true)
 	err := a.Sync(ctx)
@@ -267,12 +267,23 @@ func (a *Archiver) Close(ctx context.Context) error {
 	case <-ctx.Done(): // a call of a file system may hang
 	}
 	if a.log.Owned {
-		a.keep.Lapsing.Store(true)
-		time.AfterFunc(ownerGrace, a.endKeep)
+		a.endKeepLater()
 	} else {
 		a.endKeep()
 	}
 	return err
+}
+
+// endKeepLater calls endKeep after ownerGrace, and completes the truncations of that time.
+func (a *Archiver) endKeepLater() {
+	a.keep.Lapsing.Store(true)
+	first := a.log.Chain.First.Load()
+	time.AfterFunc(ownerGrace, func() {
+		a.endKeep()
+		if a.log.Chain.First.Load() != first {
+			_ = a.log.Line.Sweep() // the log may be closed; otherwise its next truncation tries again
+		}
+	})
 }
 
 // endKeep lets the log drop the segments that the archive lacks.

@@ -224,3 +224,29 @@ func TestAFullQueueDoesNotWaitForAClosedArchiver(t *testing.T) {
 		o.work(60)
 	})
 }
+
+func TestAQueueBeginsNoSegmentInCloseThatWouldExceedMaxHeld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := &outbox{machine: newMachine(t, newBucket(), "a")}
+		o.logOpts = wal.Options{AwaitArchive: true}
+		o.opts.MaxHeld = 64 * kib
+		run := func(work func()) {
+			o.queue, o.consumer = o.openQueue(o.disk.FS(), logDir)
+			o.Log = o.queue.Log()
+			o.start()
+			work()
+			o.ok(o.archiver.Close(t.Context()))
+			o.ok(o.queue.Close())
+		}
+		run(func() {
+			id, err := o.queue.Put(t.Context(), make([]byte, 2<<20))
+			o.ok(err)
+			o.ok(o.upload())
+			_, err = o.consumer.Next(t.Context())
+			o.ok(err)
+			o.ok(o.consumer.Ack(id))
+		})
+		run(func() {})
+		require.Zero(t, o.archiver.Status().Gaps)
+	})
+}

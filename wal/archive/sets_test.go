@@ -173,3 +173,15 @@ func TestRestoreChecksKeysWithoutACompressor(t *testing.T) {
 		m.ok(restoreWith(1, 2))
 	})
 }
+
+func TestReclaimDoesNotWaitForAClosedArchiver(t *testing.T) {
+	withSet(t, wal.Options{SegmentSize: 16 * kib}, func(m *machine, set *streams.Set, dead, _ *streams.Stream) {
+		m.link.down()
+		m.start()
+		m.ok(errors.Join(feed(dead, 50, make([]byte, 2*kib)), dead.Delete()))
+		oldest := m.Segments()[0].ID
+		m.stop()
+		m.ok(set.Reclaim(m.t.Context()))
+		require.Greater(m.t, m.Segments()[0].ID, oldest)
+	})
+}

@@ -337,15 +337,30 @@ func (o *original) archiveOnce() archive.Store {
 	return store
 }
 
+// dropFirstSegment writes and saves until the log has no record of its first segment.
+func (o *original) dropFirstSegment() {
+	for first := o.Log().FirstLSN(); o.Log().FirstLSN() == first; synctest.Wait() {
+		require.NoError(o.t, errors.Join(o.write(), o.Save(o.t.Context())))
+	}
+}
+
 func TestSaveAfterTheArchiversCloseLeavesNoGap(t *testing.T) {
 	eachOriginal(t, func(t *testing.T, o *original) {
 		store := o.archiveOnce()
-		time.Sleep(59 * time.Second)
-		require.NoError(t, errors.Join(o.write(), o.Save(t.Context())))
-		if o.inSet {
-			require.NoError(t, o.set.Rewrite(t.Context()))
-		}
+		o.dropFirstSegment()
+		time.Sleep(50 * time.Second)
 		o.reopenFindsNoGap(store)
+	})
+}
+
+func TestSpaceReturnsAMinuteAfterTheArchiversClose(t *testing.T) {
+	eachOriginal(t, func(t *testing.T, o *original) {
+		o.archiveOnce()
+		oldest := o.Log().Segments()[0].ID
+		o.dropFirstSegment()
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		require.Greater(t, o.Log().Segments()[0].ID, oldest)
 	})
 }
 

@@ -96,7 +96,7 @@ func (q *Queue) shutDown() error {
 	q.saving.lock()
 	defer q.saving.unlock()
 	err := q.save(inLog)
-	if err == nil {
+	if err == nil && !q.opts.Log.AwaitArchive { // an archive lacks the end of the newest segment, which may exceed its MaxHeld
 		_ = q.reclaim(worthRotation) // or the next Open does
 	}
 	return cmp.Or(err, q.log.Close())

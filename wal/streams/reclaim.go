@@ -62,6 +62,7 @@ func (s *Set) onDemand(ctx context.Context, work func(context.Context) error) er
 	if s.readOnly {
 		return wal.ErrReadOnly
 	}
+	source.Of(s.log).Chain.Keeps.RemoveLapsing()
 	s.keeper.pace.forget() // this caller may be the only one
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -86,10 +87,10 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 	k := &s.keeper
 	refused := s.log.Stats().NoSpace // Err is nil while smaller appends fit
 	k.noteRefusals(refused)
-	if s.isFull() {
+	full := refused != k.refused || errors.Is(s.log.Err(), wal.ErrNoSpace)
+	if full {
 		source.Of(s.log).Chain.Keeps.RemoveLapsing()
 	}
-	full := refused != k.refused || errors.Is(s.log.Err(), wal.ErrNoSpace)
 	released := s.isReleased()
 	if released {
 		if err := s.log.TruncateFront(max(k.held.cut, s.log.FirstLSN())); err != nil {

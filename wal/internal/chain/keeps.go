@@ -44,7 +44,7 @@ func (k *Keeps) Remove(keep *Keep) {
 	k.list = slices.DeleteFunc(slices.Clone(k.list), func(other *Keep) bool { return other == keep })
 }
 
-// RemoveLapsing ends the keeps of closed archivers at once. It is for a full disk.
+// RemoveLapsing ends the keeps of closed archivers at once. It is for an owner that needs the space now.
 func (k *Keeps) RemoveLapsing() {
 	for _, keep := range k.All() {
 		if keep.Lapsing.Load() {

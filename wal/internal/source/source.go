@@ -34,7 +34,7 @@ type Log struct {
 	Line   *commit.Line   // nil if the log is read-only
 	Viewer *viewer.Viewer // nil unless it is
 	Await  *chain.Keep    // of Options.AwaitArchive; may be nil
-	Owned  bool           // by a set of streams, a journal, a machine or a queue
+	Owned  bool           // a set of streams, a journal, a machine or a queue writes it
 	Swept  func()         // says that a Keep may keep less
 
 	// Begin encodes a record, and passes it to Line.Begin.
