@@ -77,7 +77,7 @@ func (b *bank) pageOf(account uint16) (page bankPage, off int64, err error) {
 		return page, off, nil
 	}
 	err = binary.Read(io.NewSectionReader(b.pages, off, pageSize), binary.LittleEndian, page.Balances[:])
-	if err == io.EOF { // a new page
+	if err == io.EOF || err == io.ErrUnexpectedEOF { // a new page; a crash may have ended the file within it
 		err = nil
 	}
 	return page, off, err

@@ -106,3 +106,16 @@ func TestPagesOfAFailedSyncAreWrittenAgain(t *testing.T) {
 		require.NoError(t, errors.Join(m.check(waltest.History{Acked: []int{0}}), m.Close()))
 	}
 }
+
+// The write of page 3 makes the file longer. A crash may end it anywhere on the way, also in a page that nobody has written.
+func TestPagesFileMayEndWithinAPage(t *testing.T) {
+	d := waltest.New(512)
+	m, err := openBank(d)
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(m.pay(2), m.Save(t.Context())))
+	require.NoError(t, errors.Join(m.store.pages.Truncate(pageSize+512), m.Close()))
+
+	m, err = openBank(d)
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(m.check(waltest.History{Acked: []int{2}}), m.Close()))
+}
