@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/tidemark/tidemark/service/client"
 )
@@ -178,6 +179,18 @@ func (r *rig) checkProtocol(c *client.Client, t *team) {
 	if g.Type != t.protocol {
 		r.fatal("the group has the protocol %q, want %q", g.Type, t.protocol)
 	}
+}
+
+// offersConsumerProtocol reports whether the program of m has that protocol. It then has transactions too.
+func (r *rig) offersConsumerProtocol(m *member) bool {
+	k, err := kgo.NewClient(kgo.SeedBrokers(m.ip + ":" + kafkaPort))
+	r.must(err)
+	defer k.Close()
+	resp, err := ask(func(ctx context.Context) (*kmsg.ApiVersionsResponse, error) {
+		return kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, k.SeedBrokers()[0])
+	})
+	r.must(err)
+	return kversion.FromApiVersionsResponse(resp).HasKey(kmsg.ConsumerGroupHeartbeat.Int16())
 }
 
 // refusesConsumerProtocol asks an upgraded coordinator to take a consumer, while another member is older.

@@ -193,6 +193,7 @@ func upgrades(r *rig) {
 	r.startLoad()
 	r.settle()
 	r.hold(r.between(2, 3))
+	mustRefuse := !r.offersConsumerProtocol(r.members[0])
 	for i, at := range r.random.Perm(len(r.members)) {
 		m := r.members[at]
 		if i < 2 {
@@ -214,7 +215,7 @@ func upgrades(r *rig) {
 		for _, next := range r.members {
 			r.tidemark("transfer", next.name)
 			r.settle()
-			if next == m && i < len(r.members)-1 {
+			if mustRefuse && next == m && i < len(r.members)-1 {
 				r.refusesConsumerProtocol(m)
 				r.refusesTransactions(m)
 			}
