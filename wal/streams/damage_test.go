@@ -202,3 +202,22 @@ func TestSegmentWithMuchDamageIsKeptForARepair(t *testing.T) {
 	require.ErrorContains(t, second(w.add("idle").Read(2, nil)), `stream "idle": LSN 2`)
 	w.has("idle 2:" + strings.Repeat(" !", mostDamaged))
 }
+
+func TestNamelessListsTheStreamsThatAreLostInPartOrAltogether(t *testing.T) {
+	w := newWorld(t, wal.Options{})
+	w.add("idle", "i1")
+	w.add("busy", "b1")
+	lost := w.log.LastLSN()
+	w.add("busy", "b2")
+	w.add("lost+found/7", "a user has chosen this name")
+	w.ok(errors.Join(w.log.TruncateFront(lost+1), w.Close()))
+	w.opts.AcceptLoss = true
+	w = w.on(w.disk)
+	w.opts.AcceptLoss = false
+	for _, want := range []string{"lost+found/2", "lost+found/4"} {
+		w = w.reopen()
+		require.Equal(t, want, w.Nameless()[0].Name())
+		w.ok(w.Nameless()[0].Delete())
+	}
+	require.Empty(t, w.Nameless())
+}

@@ -53,6 +53,7 @@ func (s *Set) load() (*loader, error) {
 	if err == nil {
 		err = l.scan(last)
 	}
+	l.markVanished()
 	return l, err
 }
 

@@ -28,7 +28,7 @@ type Options struct {
 
 	// AcceptLoss lets Open go on if it can read no copy of a change. Any stream may then lack
 	// records or its newest meta, or have records that were truncated. A deleted stream may be
-	// back. A batch may be there in part. A stream without a name is called lost+found/NUMBER.
+	// back. A batch may be there in part. A stream may lose its name, or be gone: see [Set.Nameless].
 	// Stats.LostChanges counts such changes. Set it for one Open: later ones do not need it. By default
 	// Open returns a wal.CorruptError for such a set.
 	//

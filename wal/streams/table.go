@@ -23,6 +23,9 @@ type table struct {
 	all    []*Stream // oldest first, with some deleted ones. Its entries never change, so it can be shared
 	nextID uint64    // higher than that of any stream in the ops
 
+	nameless map[uint64]bool // the ids of the streams that have a lostName
+	deletes  uint64          // ops that have deleted a stream
+
 	records   int64 // live records
 	bytes     int64 // of their data
 	described int64 // bytes of the describes of all streams
@@ -58,7 +61,7 @@ func (t *table) perOp() int64 { return opBytes + int64(t.set.codec.Overhead()) }
 
 func newTable(s *Set, root streamop.Root) table {
 	return table{set: s, applied: root.Start - 1, nextID: root.Next, lenient: s.options.AcceptLoss,
-		byID: map[uint64]*Stream{}, byName: map[string]*Stream{}}
+		byID: map[uint64]*Stream{}, byName: map[string]*Stream{}, nameless: map[uint64]bool{}}
 }
 
 // indexBytes returns about how many bytes an index takes in the log, with its recaps.
@@ -101,6 +104,8 @@ func (t *table) apply(pos LSN, o *op) error {
 		t.metas += int64(o.Size) + metaBytes
 	case streamop.Append:
 		t.metas = 0
+	case streamop.Delete:
+		t.deletes++
 	}
 	t.changed, t.nextID = pos, max(t.nextID, o.Stream+1)
 	st := t.byID[o.Stream]
@@ -114,9 +119,6 @@ func (t *table) apply(pos LSN, o *op) error {
 	}
 	return t.change(st, pos, o)
 }
-
-// lostName names a stream if the op that created it is lost.
-func lostName(id uint64) string { return fmt.Sprintf("lost+found/%d", id) }
 
 // change applies an op of the known stream st.
 func (t *table) change(st *Stream, pos LSN, o *op) error {
@@ -188,7 +190,7 @@ func (t *table) fit(st *Stream, o *op) error {
 }
 
 func (t *table) describe(known *Stream, pos LSN, o *op) error {
-	if known != nil && (t.lost == 0 || known.name != lostName(known.id)) {
+	if known != nil && (t.lost == 0 || !t.nameless[known.id]) {
 		return nil // only a stream without its name needs another describe
 	}
 	d, err := streamop.DecodeDescription(o.Body)
@@ -216,6 +218,9 @@ func (t *table) create(id uint64, d streamop.Description, first LSN) *Stream {
 	st := &Stream{set: t.set, id: id, name: d.Name, state: state{first: first, meta: cloneMeta(d.Meta), rewinds: d.Rewinds}}
 	t.byID[id], t.byName[st.name], t.all = st, st, append(t.all, st)
 	t.described += st.describeBytes()
+	if isLostName(st.name, id) {
+		t.nameless[id] = true
+	}
 	return st
 }
 
@@ -228,6 +233,7 @@ func (t *table) delete(st *Stream) {
 	st.meta, st.deleted = nil, true
 	delete(t.byID, st.id)
 	delete(t.byName, st.name)
+	delete(t.nameless, st.id)
 	if len(t.all) > 2*len(t.byID) {
 		t.all = slices.DeleteFunc(slices.Clone(t.all), func(st *Stream) bool { return st.deleted })
 	}
