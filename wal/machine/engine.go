@@ -24,6 +24,7 @@ type State[R any] interface {
 	Snapshot() (write func(w io.Writer) error)
 
 	// Restore fills an empty state with the bytes of a snapshot. r is buffered, and is also an [io.ByteReader].
+	// If Restore leaves bytes unread, the machine logs their number.
 	Restore(r io.Reader) error
 }
 

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"log/slog"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -220,4 +222,20 @@ func TestInterruptedAdoptionKeepsOutTheEarlierEngine(t *testing.T) {
 	require.ErrorIs(t, err, wal.ErrOwned)
 	s.open()
 	require.Equal(t, 1, s.state().Records)
+}
+
+func TestUnreadBytesOfASnapshotAreLogged(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		var lines bytes.Buffer
+		s.opts.Log.Logger = slog.New(slog.NewTextHandler(&lines, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		s.open()
+		for _, unread := range []int{0, 1, 40_000} {
+			s.write = padThen(unread, nil)
+			s.do("a=1")
+			s.save()
+			s.survives()
+		}
+		s.close()
+		require.Equal(t, []string{"unread=1", "unread=40000"}, regexp.MustCompile(`unread=\d+`).FindAllString(lines.String(), -1))
+	})
 }

@@ -17,8 +17,8 @@ import (
 //
 // In the sizes here and in [Stats], a record counts with its bytes before compression, plus 64 for its frame and its encryption.
 type Options struct {
-	// Log has the options of the log. With ReadOnly the machine follows its writer. Logger also gets a line for
-	// each failed save; without one, [slog.Default] does. KeepFree is at least 32 KiB. Open refuses Sync,
+	// Log has the options of the log. With ReadOnly the machine follows its writer. Logger also gets the warnings
+	// of the machine; without one, [slog.Default] does. KeepFree is at least 32 KiB. Open refuses Sync,
 	// CoveredLSN, VisibleMeta and PointInTime.
 	Log wal.Options
 

@@ -57,7 +57,8 @@ func (m *core) readSnapshot(root machinefmt.Root, restore func(io.Reader) error)
 	defer stop()
 	r := &chunkReader{root: root, next: next, replayFrom: root.Covered + 1}
 	err := catching(func() error { return restore(r) })
-	for err == nil && r.err == nil { // restore may have left bytes unread
+	unread := root.Size - r.off + int64(len(r.data))
+	for err == nil && r.err == nil { // the unread chunks must be sound too
 		r.err = r.advance()
 	}
 	if r.err != nil && r.err != io.EOF { // restore may have taken it for the end
@@ -65,6 +66,10 @@ func (m *core) readSnapshot(root machinefmt.Root, restore func(io.Reader) error)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("restore the snapshot in LSN %d to %d: %w", root.First, root.Last, err)
+	}
+	if unread > 0 { // no refusal, since a correct decoder may leave a trailer
+		m.opts.logger().Warn("machine: Restore has not read the whole snapshot; make sure that it restores the whole state",
+			"machine", m.name, "unread", unread, "size", root.Size)
 	}
 	return r.replayFrom, nil
 }

@@ -63,7 +63,10 @@ func (m *core) substitute() io.Reader {
 
 // skipStored moves to the end of the log like a load, but passes nothing to the state.
 func (m *Machine[S, R]) skipStored(s S) (progress, error) {
-	p, err := m.restore(func(io.Reader) error { return nil })
+	p, err := m.restore(func(r io.Reader) error {
+		_, err := io.Copy(io.Discard, r)
+		return err
+	})
 	if err != nil {
 		return p, err
 	}
