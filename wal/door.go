@@ -8,18 +8,14 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/archivefile"
-	"github.com/tidemark/tidemark/internal/codec"
-	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/owner"
-	"github.com/tidemark/tidemark/internal/queuefmt"
-	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
-	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/redo"
 )
 
-// This file refuses an Open that would lose records: above all, those of a set of streams, a journal, a machine or a queue.
+// This file refuses an Open that would lose records: above all, those of a log that has an owner in package kind.
 
 // door decides whether one call of Open may write to a log.
 type door struct {
@@ -38,35 +34,30 @@ func newDoor(dir string, o Options, lock vfs.LockedDir) *door {
 
 // admit returns an error if a write to the log that plan describes could lose records.
 func (d *door) admit(plan *recovery.Plan) error {
-	meta := codec.Visible(plan.MetaCodec, plan.Meta)
-	if plan.Meta == nil { // PointInTime may give up all metas
-		meta = codec.Visible(plan.NewestMetaCodec, plan.Report.NewestMeta)
-	}
-	isJournal := redo.IsJournal(meta) || plan.JournalMark == redo.SelfMark
-	isQueue := queuefmt.IsLedger(meta)
+	has := kind.OfPlan(plan)
+	wants := kind.OfGrant(d.owns)
 	switch {
 	case d.refusesRestored && plan.Front.Ended && slices.Contains(plan.Report.Strays, archivefile.Restored):
 		return fmt.Errorf("%w: a raft node in %s would have lost votes and entries, and must join its group again as a new node. "+
 			"If no other node is left, set the adapter's option AcceptRestored", ErrRestored, d.dir)
-	case streamop.IsRoot(meta) && d.owns&owner.Sets == 0:
-		return fmt.Errorf("%w: %s has a set of streams: open it with streams.Open, or set Options.ReadOnly", ErrOwned, d.dir)
-	case machinefmt.IsRoot(meta) && d.owns&owner.Machines == 0:
-		return fmt.Errorf("%w: %s has a state machine: open it with package machine, or set Options.ReadOnly", ErrOwned, d.dir)
-	case isJournal && d.owns&owner.Journals == 0:
-		return fmt.Errorf("%w: %s has a journal: pass the directory above it to journal.Open, or set Options.ReadOnly", ErrOwned, d.dir)
-	case isQueue && d.owns&owner.Queues == 0:
-		return fmt.Errorf("%w: %s has a queue: open it with queue.Open, or set Options.ReadOnly", ErrOwned, d.dir)
-	case d.owns == owner.Queues && plan.Meta == nil && plan.Report.MetaUnknown && d.hasLedgerFile(): // all its metas are damaged
-	case !isQueue && d.owns == owner.Queues && (len(plan.Meta) > 0 || plan.Next > plan.Front.First && len(plan.Chain) > 0):
-		return fmt.Errorf("%w: the log in %s is no queue: choose another directory", ErrOwned, d.dir)
+	case !has.Admits(d.owns):
+		return fmt.Errorf("%w: %s has %s: %s, or set Options.ReadOnly", ErrOwned, d.dir, has.Name, has.HowToOpen)
+	case wants.OnDamage == kind.Passes && has != wants && !d.mayBecome(wants, plan): // that caller would give up another's records
+		return fmt.Errorf("%w: the log in %s is no %s: choose another directory", ErrOwned, d.dir, wants.ID)
 	}
 	return d.askJournals(plan)
 }
 
-// hasLedgerFile tells a queue that has lost its meta from a plain log.
-func (d *door) hasLedgerFile() bool {
-	names, _ := d.fs.List(d.dir) // if in doubt, it is no queue
-	return slices.Contains(names, segment.LedgerName)
+// mayBecome reports whether a log without a meta of kind k is empty, or has lost all such metas.
+func (d *door) mayBecome(k *kind.Kind, plan *recovery.Plan) bool {
+	if len(plan.Meta) == 0 && (plan.Next <= plan.Front.First || len(plan.Chain) == 0) {
+		return true
+	}
+	if plan.Meta != nil || !plan.Report.MetaUnknown {
+		return false
+	}
+	names, _ := d.fs.List(d.dir) // if in doubt, it is another log
+	return kind.OfFiles(names) == k
 }
 
 // askJournals returns an error if the owner of a journal has the log open, or if the log is not whole

@@ -70,7 +70,7 @@ type openLog struct {
 	journals *redo.Journals // nil unless it also reads the bytes that only a journal has
 
 	tap       // for package archive
-	lender    // for the packages streams and journal
+	lender    // for the owners in package kind
 	attendant // for the server
 
 	background func(f func()) // runs f on a goroutine

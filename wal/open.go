@@ -15,8 +15,8 @@ import (
 
 	"github.com/tidemark/tidemark/internal/archivefile"
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/owner"
-	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -33,7 +33,7 @@ import (
 //
 // The errors:
 //   - [ErrLocked]: another Log has the directory open for writing.
-//   - [ErrOwned]: dir has a set of streams or a journal.
+//   - [ErrOwned]: another package owns the log, such as streams or queue. The error says how to open it.
 //   - [ErrNeedsJournal]: the log is not whole without its journal.
 //   - [ErrRestored]: the log comes from an archive, and Options.RefuseRestored is set.
 //   - [CorruptError]: durable data is damaged. The error has the path, the offset and the LSN.
@@ -212,8 +212,8 @@ func settle(dir string, o Options, lock vfs.LockedDir, door *door) (plan *recove
 			return err
 		}
 		meta, err = o.codec().Admit(p)
-		if err == nil && meta == nil && p.Report.MetaUnknown && door.owns == owner.Queues {
-			meta = blankLedger(o.codec(), p.Front.First)
+		if err == nil && meta == nil && p.Report.MetaUnknown {
+			meta = blankMeta(kind.OfGrant(door.owns), o.codec(), p.Front.First)
 		}
 		return err
 	}
@@ -234,14 +234,16 @@ func settle(dir string, o Options, lock vfs.LockedDir, door *door) (plan *recove
 	return plan, meta, err
 }
 
-// blankLedger returns the meta for a queue that has lost all its ledgers. The segment that ends the damaged one begins
-// with it. Otherwise a crash before the queue's first save would leave a log that the door takes for no queue.
-func blankLedger(c *codec.Codec, front LSN) *codec.Meta {
-	ledger := queuefmt.Ledger{Front: front}
-	if c == nil {
-		return codec.PlainMeta(ledger.Encode())
+// blankMeta returns the meta for a log that has lost all its metas, or nil. The segment that ends the damaged one begins
+// with it. Otherwise a crash before the owner's first meta would leave a log that the door takes for another's.
+func blankMeta(k *kind.Kind, c *codec.Codec, first LSN) *codec.Meta {
+	switch {
+	case k.BlankMeta == nil:
+		return nil
+	case c == nil:
+		return codec.PlainMeta(k.BlankMeta(first))
 	}
-	return c.EncodeMeta(ledger.Encode())
+	return c.EncodeMeta(k.BlankMeta(first))
 }
 
 // cover makes the log go on after lsn if it ends before that.

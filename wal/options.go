@@ -2,13 +2,13 @@ package wal
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -264,7 +264,7 @@ type Options struct {
 
 	// VisibleMeta returns how many bytes at the start of a meta stay readable in an encrypted log,
 	// for tools that have no key. These bytes are still authenticated. By default the whole meta is
-	// encrypted. VisibleMeta must not call the log.
+	// encrypted, except for the name with which an adapter begins it. VisibleMeta must not call the log.
 	VisibleMeta func(meta []byte) int
 
 	// Logger gets a line for each thing that Open recovered, and for a failure, a full disk and a
@@ -285,7 +285,7 @@ type Options struct {
 	// that it reuses its files.
 	Direct bool
 
-	ownerPass // for the packages streams and journal
+	ownerPass // for the owners in package kind
 
 	// For tests.
 	gatherOff    bool           // committers do not wait for one another
@@ -345,7 +345,13 @@ func (o *Options) withDefaults() (Options, error) {
 	return c, cmp.Or(c.checkSizes(), c.check())
 }
 
-func (c *Options) codec() *codec.Codec { return (*codec.Codec)(c.Codec).ForLog(c.VisibleMeta) }
+func (c *Options) codec() *codec.Codec {
+	callers := c.VisibleMeta
+	if callers == nil {
+		return (*codec.Codec)(c.Codec).ForLog(kind.Visible)
+	}
+	return (*codec.Codec)(c.Codec).ForLog(func(meta []byte) int { return max(callers(meta), kind.Visible(meta)) })
+}
 
 func (c *Options) limits() limits {
 	record, meta := c.codec().Limits(int64(c.MaxRecordSize), MaxMetaSize)
@@ -379,6 +385,7 @@ func (c *Options) checkSizes() error {
 
 // check is checkSizes for the other options.
 func (c *Options) check() error {
+	caller := kind.OfGrant(owner.Granted(&c.ownerPass))
 	switch {
 	case c.CoveredLSN >= MaxFirstLSN:
 		return fmt.Errorf("wal: Options.CoveredLSN is %d, want at most %d", c.CoveredLSN, LSN(MaxFirstLSN-1))
@@ -400,8 +407,8 @@ func (c *Options) check() error {
 		return fmt.Errorf("wal: Options.Recovery is %d, want Strict, Paranoid or PointInTime", c.Recovery)
 	case c.PassDamage && c.Recovery != Strict:
 		return fmt.Errorf("wal: Options.Recovery is %d, want Strict with Options.PassDamage", c.Recovery)
-	case c.PassDamage && owner.Granted(&c.ownerPass)&(owner.Sets|owner.Journals|owner.Machines) != 0:
-		return errors.New("wal: Options.PassDamage is set, but a set of streams, a journal or a machine needs all its records")
+	case c.PassDamage && caller != kind.Plain && caller.OnDamage != kind.Passes:
+		return fmt.Errorf("wal: Options.PassDamage is set, but %s needs all its records", caller.Name)
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ func runAppend(ctx context.Context, out printer, log content.Log, stdin *input, 
 	if f.Batch < 1 {
 		return fmt.Errorf("append: -batch is %d, want at least 1", f.Batch)
 	}
-	if err := edit.NoAppend.Check(ctx, log.Dir); err != nil {
+	if err := edit.MayAppend(ctx, log); err != nil {
 		return err
 	}
 	in := &human.Lines{In: stdin, Max: wal.DefaultMaxRecordSize}

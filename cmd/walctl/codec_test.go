@@ -182,7 +182,7 @@ func TestEncryptedSetIsKnownWithoutAKey(t *testing.T) {
 	appendTo(must(set.Create("orders", 1)), strings.Repeat("long", 2000), "second")
 	require.NoError(t, set.Close())
 
-	require.Contains(t, walctl(fsys, "", "truncate", "-before", "2", "log").errors, "is a set of streams")
+	require.Contains(t, walctl(fsys, "", "truncate", "-before", "2", "log").errors, "has a set of streams")
 	require.Contains(t, succeeds(t, fsys, "ls", "log"), "pass -keys FILE")
 	require.Contains(t, succeeds(t, fsys, "verify", "log"), "but not the streams in it")
 	require.Contains(t, succeeds(t, fsys, "repair", "log"), "but not the streams in it")

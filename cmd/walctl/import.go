@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/transfer"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -98,28 +98,18 @@ func (l importedLine) String() string {
 	if l.Reuses != 0 {
 		s += fmt.Sprintf("\nThe saved log or -to goes up to LSN %d. New records get the LSNs from %d on.", l.Reuses, l.Last+1)
 	}
-	if l.IsQueue {
-		return s + l.queueText()
+	if l.Empty > 0 && !l.Kind.HasStreams {
+		s += fmt.Sprintf("\nThe new log lacks %s. Its program counts one as damaged if it needs it.", words.Count(l.Empty, "item"))
 	}
-	if l.Empty > 0 {
+	if l.Empty > 0 && l.Kind.HasStreams {
 		s += fmt.Sprintf("\nIn this set of streams, the gaps are filled with %s. To see what the streams have lost: "+
 			"walctl verify %s", words.Count(l.Empty, "empty record"), words.Quoted(l.Dir))
 	}
-	if l.OldMeta {
-		s += "\nIts meta may be an old one, since a newer one may be lost. Do not start a raft node with it."
+	if l.OldMeta && l.Kind.LostMeta != "" {
+		s += "\n" + l.Kind.LostMeta
 	}
-	if l.IsMachine {
-		s += "\nThis log has a new id. If the machine has an archive or a backup, begin a new one."
+	if l.Kind != kind.Plain {
+		s += "\nThis log has a new id. If it has an archive or a backup, begin a new one."
 	}
 	return s + "\n"
-}
-
-func (l importedLine) queueText() (s string) {
-	if l.Empty > 0 {
-		s += fmt.Sprintf("\nThe queue lacks %s. A consumer that needs one counts it as damaged.", words.Count(l.Empty, "item"))
-	}
-	if l.OldMeta {
-		s += "\n" + content.LostSaveNote
-	}
-	return s + "\nThis log has a new id. If the queue has an archive or a backup, begin a new one.\n"
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/internal/codectest"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -156,10 +156,10 @@ func TestDamagedSnapshotOfAMachineNeedsACopy(t *testing.T) {
 		write(t, fsys, "copy/"+name, read(t, fsys, dir+"/"+name))
 	}
 	spoil(t, fsys, "SECOND")
-	answers(t, fsys, "verify log", exitCorrupt, content.RestoreAdvice)
-	answers(t, fsys, "repair -accept-loss 3-8 -reuse-lsns log", exitError, content.RestoreAdvice)
+	answers(t, fsys, "verify log", exitCorrupt, kind.Machine.Restore)
+	answers(t, fsys, "repair -accept-loss 3-8 -reuse-lsns log", exitError, kind.Machine.Restore)
 	answers(t, fsys, "recover log out", exitCorrupt, "")
-	answers(t, fsys, "import -keep-to-gap out new", exitCorrupt, content.RestoreAdvice)
+	answers(t, fsys, "import -keep-to-gap out new", exitCorrupt, kind.Machine.Restore)
 	answers(t, fsys, "repair -from copy log", exitSound, "")
 	require.Equal(t, wholeMachine, shouted(t, dir, onLog(fsys)))
 }
@@ -239,7 +239,7 @@ func TestAcceptedLossOfASetGivesNoPartOfAMachine(t *testing.T) {
 		exit                   int
 	}{
 		{"fifth", "-accept-loss 6-8", beforeBatch, exitSound},
-		{"SECOND", content.RestoreAdvice, "refused", exitError},
+		{"SECOND", kind.Machine.Restore, "refused", exitError},
 	} {
 		fsys := twoMachines(t)
 		spoil(t, fsys, c.damaged)

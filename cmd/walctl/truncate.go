@@ -28,7 +28,8 @@ The space comes back in whole segments, so -before may free less than you expect
 
 truncate opens the log for writing. So it repairs what a crash has left, and fails if
 a program has the log open. That program can truncate its log itself. truncate
-refuses a set of streams, a state machine, and a queue.`,
+refuses a set of streams, a journal, a state machine, a queue, and the logs of all
+adapters except for tidwall.`,
 	examples: []example{
 		{"walctl truncate -n -before 4711 /var/lib/db/wal", "shows what -before 4711 would drop"},
 		{"walctl truncate -after 4710 /var/lib/db/wal", "makes record 4710 the last one"},

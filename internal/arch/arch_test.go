@@ -27,32 +27,32 @@ var diagram = []row{
 		"cmd/walctl/internal/logdir cmd/walctl/internal/logmap cmd/walctl/internal/outfile cmd/walctl/internal/picture " +
 		"cmd/walctl/internal/probe cmd/walctl/internal/progress cmd/walctl/internal/repair cmd/walctl/internal/stream " +
 		"cmd/walctl/internal/transfer cmd/walctl/internal/verify cmd/walctl/internal/words internal/codec internal/human " +
-		"internal/machinefmt internal/queuefmt internal/streamop internal/vfs recovery segment wal wal/archive wal/journal " +
-		"wal/queue"},
+		"internal/kind internal/machinefmt internal/queuefmt internal/streamop internal/vfs recovery segment wal wal/archive " +
+		"wal/journal wal/queue"},
 	{"cmd/walctl/internal/archiving", "cmd/walctl/internal/bucket cmd/walctl/internal/content cmd/walctl/internal/keyring " +
-		"cmd/walctl/internal/logdir cmd/walctl/internal/outfile cmd/walctl/internal/progress internal/human internal/machinefmt " +
+		"cmd/walctl/internal/logdir cmd/walctl/internal/outfile cmd/walctl/internal/progress internal/human internal/kind " +
 		"internal/vfs recovery segment wal wal/archive"},
 	{"cmd/walctl/internal/edit", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
-		"internal/human internal/owner segment wal wal/queue"},
+		"internal/human internal/kind internal/owner recovery segment wal wal/queue"},
 	{"cmd/walctl/internal/compare", "cmd/walctl/internal/logdir segment"},
 	{"cmd/walctl/internal/logmap", "cmd/walctl/internal/census cmd/walctl/internal/content cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/picture cmd/walctl/internal/progress cmd/walctl/internal/verify cmd/walctl/internal/words recovery " +
 		"segment"},
 	{"cmd/walctl/internal/census", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
-		"cmd/walctl/internal/picture cmd/walctl/internal/progress cmd/walctl/internal/raftfile cmd/walctl/internal/words " +
+		"cmd/walctl/internal/picture cmd/walctl/internal/progress internal/raftfile cmd/walctl/internal/words " +
 		"internal/codec internal/vfs recovery segment wal/streams"},
 	{"cmd/walctl/internal/transfer", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
-		"cmd/walctl/internal/progress cmd/walctl/internal/raftfile cmd/walctl/internal/repair cmd/walctl/internal/stream " +
-		"cmd/walctl/internal/words internal/codec internal/streamop internal/vfs recovery segment wal wal/streams"},
+		"cmd/walctl/internal/progress cmd/walctl/internal/repair cmd/walctl/internal/stream cmd/walctl/internal/words " +
+		"internal/codec internal/kind internal/raftfile internal/streamop internal/vfs recovery segment wal wal/streams"},
 	{"cmd/walctl/internal/repair", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
-		"cmd/walctl/internal/verify cmd/walctl/internal/words internal/machinefmt internal/owner internal/vfs recovery segment " +
-		"wal wal/streams"},
+		"cmd/walctl/internal/verify cmd/walctl/internal/words internal/kind internal/machinefmt internal/owner internal/vfs " +
+		"recovery segment wal wal/streams"},
 	{"cmd/walctl/internal/verify", "cmd/walctl/internal/content cmd/walctl/internal/logdir cmd/walctl/internal/progress " +
-		"cmd/walctl/internal/raftfile cmd/walctl/internal/words internal/archivefile internal/codec internal/human " +
-		"internal/machinefmt recovery segment wal wal/streams"},
-	{"cmd/walctl/internal/content", "cmd/walctl/internal/keyring cmd/walctl/internal/logdir cmd/walctl/internal/raftfile " +
-		"cmd/walctl/internal/words internal/codec internal/machinefmt internal/queuefmt internal/streamop internal/vfs recovery " +
-		"segment wal wal/queue wal/streams"},
+		"cmd/walctl/internal/words internal/archivefile internal/codec internal/human internal/kind internal/machinefmt " +
+		"internal/raftfile recovery segment wal wal/streams"},
+	{"cmd/walctl/internal/content", "cmd/walctl/internal/keyring cmd/walctl/internal/logdir cmd/walctl/internal/words " +
+		"internal/codec internal/kind internal/machinefmt internal/queuefmt internal/raftfile internal/streamop internal/vfs " +
+		"recovery segment wal wal/queue wal/streams"},
 	{"cmd/walctl/internal/keyring", "cmd/walctl/internal/decompress cmd/walctl/internal/logdir internal/codec recovery segment " +
 		"wal"},
 	{"cmd/walctl/internal/progress", "cmd/walctl/internal/logdir cmd/walctl/internal/words internal/vfs"},
@@ -65,7 +65,6 @@ var diagram = []row{
 	{"cmd/walctl/internal/program", ""},
 	{"cmd/walctl/internal/picture", ""},
 	{"cmd/walctl/internal/stream", "recovery segment internal/human"},
-	{"cmd/walctl/internal/raftfile", "segment"},
 	{"cmd/walctl/internal/probe", "wal internal/vfs"},
 	{"examples/kv", "examples/kv/internal/killtest examples/kv/internal/migrate examples/kv/internal/engine examples/kv/internal/progress wal wal/archive wal/files wal/machine"},
 	{"examples/kv/internal/killtest", "examples/kv/internal/migrate examples/kv/internal/engine examples/kv/internal/progress wal wal/files wal/machine"},
@@ -89,7 +88,7 @@ var diagram = []row{
 	{"internal/sampledisk", "wal/waltest internal/scale"},              // for tests
 	{"internal/thindisk", "internal/need"},                             // for tests
 	{"internal/storetest", "wal/archive"},                              // for tests
-	{"wal/archive", "internal/queuefmt internal/machinefmt wal wal/streams internal/codec internal/streamop wal/internal/source wal/internal/chain recovery segment internal/archivefile internal/vfs"},
+	{"wal/archive", "internal/machinefmt wal wal/streams internal/codec internal/streamop wal/internal/source wal/internal/chain recovery segment internal/archivefile internal/vfs internal/kind"},
 	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/queuefmt internal/owner internal/spin segment internal/vfs"},
 	{"wal/machine", "wal/internal/reserve wal/internal/savewatch wal wal/streams wal/internal/commit wal/internal/source internal/machinefmt internal/owner internal/spin segment internal/vfs"},
 	{"wal/journal", "wal wal/internal/commit wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs"},
@@ -97,21 +96,23 @@ var diagram = []row{
 	{"wal/waltest", "wal wal/files wal/internal/savewatch internal/vfs/memfs internal/vfs"},
 	{"wal/internal/savewatch", "wal internal/vfs"},
 	{"wal/files", "internal/vfs"},
-	{"wal", "internal/queuefmt internal/machinefmt wal/internal/source wal/internal/redo internal/owner internal/streamop wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain internal/archivefile internal/codec recovery segment internal/vfs/memfs internal/vfs"},
+	{"wal", "wal/internal/source wal/internal/redo internal/owner wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain internal/archivefile internal/codec recovery segment internal/vfs/memfs internal/vfs internal/kind"},
 	{"wal/internal/reserve", "wal/internal/source wal/internal/commit segment internal/vfs"},
 	{"wal/internal/source", "wal/internal/viewer wal/internal/commit wal/internal/chain internal/codec recovery segment internal/vfs"},
-	{"wal/internal/redo", "wal/internal/chain internal/codec recovery segment internal/vfs"},
-	{"wal/internal/backup", "internal/machinefmt internal/streamop internal/codec segment internal/vfs"},
+	{"wal/internal/redo", "wal/internal/chain internal/codec recovery segment internal/vfs internal/kind"},
+	{"wal/internal/backup", "internal/codec segment internal/vfs internal/kind"},
 	{"wal/internal/commit", "wal/internal/tail wal/internal/supply wal/internal/chain internal/codec segment internal/spin"},
 	{"wal/internal/tail", "wal/internal/supply wal/internal/chain internal/codec recovery segment internal/vfs"},
 	{"wal/internal/supply", "segment internal/vfs"},
 	{"wal/internal/viewer", "wal/internal/chain internal/codec recovery segment internal/vfs"},
 	{"wal/internal/chain", "internal/codec recovery segment internal/vfs"},
 	{"internal/codectest", "internal/codec segment"}, // for tests
+	{"internal/kind", "internal/codec internal/machinefmt internal/owner internal/queuefmt internal/raftfile internal/streamop recovery segment"},
 	{"internal/codec", "recovery segment internal/human"},
 	{"recovery", "segment internal/vfs"},
 	{"internal/machinefmt", "segment"},
 	{"internal/queuefmt", "segment"},
+	{"internal/raftfile", "segment"},
 	{"internal/streamop", "segment"},
 	{"internal/owner", ""},
 	{"internal/view", "segment"}, // for tests
@@ -150,7 +151,7 @@ var restricted = map[string]string{
 	"reflect":         "wal/machine/options.go fuzz/... " + programs,
 	"unsafe":          "fuzz/... internal/vfs/*_windows.go internal/vfs/aligned.go internal/vfs/links_linux.go " + programs,
 	"C":               "",
-	"encoding/binary": "examples/... bench/internal/minimal segment index internal/queuefmt internal/machinefmt internal/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/streamop internal/human internal/unhash internal/vfs/... wal/internal/supply/supply.go cmd/walctl/internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder",
+	"encoding/binary": "examples/... bench/internal/minimal segment index internal/queuefmt internal/machinefmt internal/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/streamop internal/human internal/unhash internal/vfs/... wal/internal/supply/supply.go internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder",
 
 	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/queuefmt internal/unhash internal/view",
 	"golang.org/x/sys":             "internal/vfs fuzz/kill/history_linux_test.go",

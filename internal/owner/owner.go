@@ -11,6 +11,9 @@ const (
 	Journals
 	Machines
 	Queues
+
+	// Tool is the grant of walctl, which asks package kind what it may do.
+	Tool = ^Kinds(0)
 )
 
 // Pass is embedded in wal.Options. So the option exists, and no user can set it.

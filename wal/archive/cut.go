@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/codec"
-	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/source"
 )
@@ -208,7 +208,7 @@ func (b *buffer) cut(part *source.Part, p *piece, size int64) error {
 
 // noteMeta updates Machine for a meta at the end of p. A meta comes before the records of its batch.
 func (p *piece) noteMeta(visible []byte) {
-	if _, ok := machinefmt.Needs(visible); !ok {
+	if !kind.HasState(visible) {
 		p.Machine = 0
 	} else if p.Machine == 0 {
 		p.Machine = p.End.Last + 1

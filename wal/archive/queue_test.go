@@ -131,7 +131,7 @@ func TestQueueIsNotRestoredToAnLSNWhoseBacklogIsGone(t *testing.T) {
 		o.start()
 		first := o.FirstLSN()
 		require.Len(o.t, o.refusedLSNs(), int(first+backlog-1))
-		require.ErrorContains(o.t, o.refuses(RestoreOptions{LSN: first}), "the queue needs the items from")
+		require.ErrorContains(o.t, o.refuses(RestoreOptions{LSN: first}), "the queue needs the records from")
 		o.ok(o.restoresItems(RestoreOptions{LSN: first, AcceptLoss: true}, first, first))
 	})
 }

@@ -11,9 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/machinefmt"
-	"github.com/tidemark/tidemark/internal/queuefmt"
-	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -143,20 +141,11 @@ func (r *restore) run(ctx context.Context, store Store, dir string) (Point, erro
 		return Point{}, err
 	}
 	front, err := r.fetch(ctx, p, list)
-	root, isMachine := machinefmt.Needs(r.meta)
-	if unlessMachine != nil && !isMachine {
+	if unlessMachine != nil && !kind.HasState(r.meta) {
 		return Point{}, unlessMachine
 	}
-	if err == nil && streamop.IsRoot(r.meta) {
-		err = r.completeSet(ctx, &front, list[len(list)-1])
-		p.First = front.First
-	}
-	if err == nil && isMachine {
-		err = r.completeMachine(ctx, &front, list[len(list)-1], root)
-		p.First = front.First
-	}
-	if err == nil && queuefmt.IsLedger(r.meta) {
-		err = r.completeQueue(ctx, &front, list[len(list)-1])
+	if err == nil {
+		err = r.complete(ctx, &front, list[len(list)-1])
 		p.First = front.First
 	}
 	if err == nil && p.Snapshot.LSN != 0 {

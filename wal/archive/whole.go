@@ -7,64 +7,42 @@ import (
 	"fmt"
 
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/machinefmt"
-	"github.com/tidemark/tidemark/internal/queuefmt"
-	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 )
 
 // This file makes sure that a restored log is whole for the program that has written it. Sound bytes are
-// not enough: the keys must fit, and a set of streams, a machine or a queue needs all its live records.
+// not enough: the keys must fit, and its owner in package kind needs all its live records.
 
-// completeSet returns an error if the fetched set may lack live records. If the set has given up damaged
-// ones, completeSet fetches their segments, and lets front begin there. oldest is its oldest segment.
-func (r *restore) completeSet(ctx context.Context, front *segment.Front, oldest stretch) error {
-	if r.beginsLate && !r.AcceptLoss {
-		return fmt.Errorf("%w: the log is a set of streams, and the archive lacks the beginning that it had at LSN %d. Choose a point by its time or its piece",
-			ErrNoPoint, front.End.Last)
+// complete lets front begin with the oldest record that the log's owner needs, and fetches the segments for that.
+// oldest is the oldest segment that was fetched.
+func (r *restore) complete(ctx context.Context, front *segment.Front, oldest stretch) error {
+	k := kind.Of(r.meta)
+	if k.HasStreams && r.beginsLate && !r.AcceptLoss {
+		return fmt.Errorf("%w: the log is %s, and the archive lacks the beginning that it had at LSN %d. Choose a point by its time or its piece",
+			ErrNoPoint, k.Name, front.End.Last)
 	}
-	lost := streamop.LostBelow(r.meta, front.First)
-	if lost == 0 {
+	lacks := k.Check(r.meta, front.First, front.End.Last)
+	isCut := r.LSN != 0 || r.beginsLate // the meta may be older than the front
+	first := k.Oldest(r.meta)
+	if first == 0 || first >= front.First || lacks == nil && !isCut {
 		return nil
 	}
-	err := r.reachBack(ctx, front, oldest, lost)
-	if isGone(err) {
+	err := r.reachBack(ctx, front, oldest, first)
+	switch {
+	case !isGone(err):
+		return err
+	case k.HasStreams:
 		return fmt.Errorf("archive: %w: the set has given up damaged records that its streams need, and the archive lacks them too (%v)%s",
 			wal.ErrCorrupt, err, orAcceptLoss)
 	}
-	return err
-}
-
-// completeMachine lets front begin where the machine's replay does. A restore to an LSN may have ended
-// the log at an older root than that of the point.
-func (r *restore) completeMachine(ctx context.Context, front *segment.Front, oldest stretch, root machinefmt.Root) error {
-	if front.First <= root.Covered+1 {
-		return nil
-	}
-	err := r.reachBack(ctx, front, oldest, root.Covered+1)
-	if isGone(err) {
-		return fmt.Errorf("%w; at LSN %d the state machine needs the records from LSN %d on. "+
-			"Choose another point, by its time or its piece", err, front.End.Last, root.Covered+1)
-	}
-	return err
-}
-
-// completeQueue lets front begin with the oldest item that the ledger needs. A whole point is left as it is: a queue
-// may drop acknowledged items before its log has the new ledger, as on a full disk.
-func (r *restore) completeQueue(ctx context.Context, front *segment.Front, oldest stretch) error {
-	if r.LSN == 0 && !r.beginsLate {
-		return nil
-	}
-	ledger, err := queuefmt.ParseLedger(r.meta)
-	if err != nil || front.First <= ledger.Front {
-		return err
-	}
-	err = r.reachBack(ctx, front, oldest, ledger.Front)
-	if isGone(err) {
-		return fmt.Errorf("%w; at LSN %d the queue needs the items from %d on. Choose another point, by its time or its piece%s",
-			err, front.End.Last, ledger.Front, orAcceptLoss)
+	err = fmt.Errorf("%w; at LSN %d the %s needs the records from LSN %d on. Choose another point, by its time or its piece",
+		err, front.End.Last, k.ID, first)
+	if lacks == nil { // the owner opens the rest
+		return fmt.Errorf("%w%s", err, orAcceptLoss)
 	}
 	return err
 }
@@ -104,7 +82,7 @@ func (r *restore) checkLog(ctx context.Context, front segment.Front) error {
 	var err error
 	switch {
 	case r.AcceptLoss:
-	case streamop.IsRoot(r.meta) && (decodes || front.Codecs == 0):
+	case kind.Of(r.meta).HasStreams && (decodes || front.Codecs == 0):
 		err = readSet(ctx, r.target.dir, o)
 	case decodes:
 		err = readLog(ctx, r.target.dir, o)

@@ -26,8 +26,7 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/internal/codec"
-	"github.com/tidemark/tidemark/internal/machinefmt"
-	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -67,7 +66,7 @@ type target struct {
 
 	staged   map[string]bool        // names whose files wait under their temporary names
 	verified map[string]segment.Pin // how far a kept or staged segment was verified
-	roots    map[string][]byte      // the visible meta at that place, if it is that of a set or a machine
+	metas    map[string][]byte      // the visible meta at that place, unless the log is a plain one
 	scanner  segment.Scanner
 
 	linked, copied int // files, for the logger
@@ -101,7 +100,7 @@ const tries = 100
 // Write makes dir a checkpoint of src, and returns its last LSN. lock is the lock of dir.
 func Write(src Source, lock vfs.LockedDir, dir string) (last segment.LSN, err error) {
 	t := &target{src: src, lock: lock, dir: dir,
-		staged: map[string]bool{}, verified: map[string]segment.Pin{}, roots: map[string][]byte{}}
+		staged: map[string]bool{}, verified: map[string]segment.Pin{}, metas: map[string][]byte{}}
 	if t.had, err = lock.List(dir); err != nil {
 		return 0, err
 	}
@@ -162,12 +161,8 @@ func (t *target) prepare() (img *image, err error) {
 			return nil, err
 		}
 	}
-	root := t.roots[segment.Name(img.front.End.ID)]
-	if streamop.LostBelow(root, img.front.First) != 0 { // no truncation, although it looks like one
-		return nil, streamop.ErrLost
-	}
-	if err := machinefmt.Check(root, img.front.First, img.last()); err != nil {
-		return nil, fmt.Errorf("%w: restore it from an earlier copy", err)
+	if err := kind.Check(t.metas[segment.Name(img.front.End.ID)], img.front.First, img.last()); err != nil {
+		return nil, fmt.Errorf("%w. Keep the earlier copies", err)
 	}
 	return img, nil
 }

@@ -9,8 +9,7 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/codec"
-	"github.com/tidemark/tidemark/internal/machinefmt"
-	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -75,8 +74,8 @@ func (t *target) stageSegment(end segment.Pin) error {
 		if err != nil {
 			return err
 		}
-		if meta := codec.Visible(c.codec, c.meta); streamop.IsRoot(meta) || machinefmt.IsRoot(meta) {
-			t.roots[name] = meta
+		if meta := codec.Visible(c.codec, c.meta); kind.Of(meta) != kind.Plain {
+			t.metas[name] = meta
 		}
 		t.verified[name] = end
 		return nil

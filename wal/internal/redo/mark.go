@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -56,7 +57,7 @@ func (r Root) HasMarked(fsys vfs.FS, dir, mark string) bool {
 }
 
 // SelfMark is an empty file in the directory of a journal, which has no meta before its first record.
-const SelfMark = segment.JournalMarkPrefix + "self"
+const SelfMark = kind.JournalFile
 
 // MarkAmong returns the mark of a log among the names in a directory, or "".
 func MarkAmong(names []string) string {

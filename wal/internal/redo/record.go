@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -22,7 +23,7 @@ import (
 const Dir = "journal"
 
 const (
-	metaName = "tmjournal/"
+	metaName = kind.JournalPrefix
 	Meta     = metaName + "1" // of a journal
 
 	// The kinds of record.

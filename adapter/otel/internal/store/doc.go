@@ -13,7 +13,7 @@
 //
 // Numbers are unsigned varints. A string is its length and its bytes.
 //
-//	meta      "otel/1", a zero byte, the LSN of the newest snapshot
+//	meta      "otel/1", a zero byte, the LSN of the newest snapshot, or 0
 //	record    kind, top, total, replaced (a run), key (a string), value (the rest)
 //	kind      1: an item; 2: another value; 3: a deletion; 4: a snapshot
 //	top       the highest key of an item, plus one. It includes this record

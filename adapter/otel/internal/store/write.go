@@ -103,6 +103,8 @@ func (s *Store) append(records []record, may space) error {
 	}
 	if records[0].kind == snapshotRecord {
 		s.batch.SetMeta(encodeMeta(next))
+	} else if s.log.Meta() == nil { // walctl knows the log by its meta
+		s.batch.SetMeta(encodeMeta(0))
 	}
 	head := make([]byte, 0, 128)
 	for _, r := range records {

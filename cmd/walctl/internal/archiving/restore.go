@@ -15,7 +15,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/outfile"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
 	"github.com/tidemark/tidemark/internal/human"
-	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
@@ -154,7 +154,7 @@ func (r *restorer) needsOnlyLog(dir string) error {
 	if err != nil {
 		return err
 	}
-	if _, ok := machinefmt.Needs(content.VisibleMeta(plan)); !ok {
+	if !kind.HasState(content.VisibleMeta(plan)) {
 		return errNeedsSnapshot
 	}
 	return nil

@@ -1,18 +1,15 @@
-// Package content knows what a log can hold besides plain records: a set of streams, a state machine, a queue,
-// or a node of etcdraft. It recognizes each by its meta, also in a damaged log, reads it, and says what it needs.
+// Package content knows what a log can hold besides plain records. It finds the log's row in package kind, also if
+// the log is damaged, and reads sets of streams, state machines, queues and the snapshots of etcdraft.
 package content
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/internal/codec"
-	"github.com/tidemark/tidemark/internal/queuefmt"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/recovery"
-	"github.com/tidemark/tidemark/segment"
 )
 
 // Log is a directory, and the keys to its records.
@@ -39,39 +36,39 @@ func OldestMeta(ctx context.Context, dir logdir.Dir) recovery.Piece {
 	return recovery.Piece{}
 }
 
-// OwnerRefusal returns an error if plan has a machine or a queue that does not open, although the log does.
-func OwnerRefusal(plan *recovery.Plan) (advice string, err error) {
-	if !queuefmt.IsLedger(VisibleMeta(plan)) {
-		return RestoreAdvice, MachineGap(plan)
+// Kind returns the kind of the log, which may be damaged. plan may be nil.
+func (l Log) Kind(ctx context.Context, plan *recovery.Plan) *kind.Kind {
+	if plan != nil {
+		k := l.KindOf(recovery.Piece{Kind: recovery.PieceMeta, Data: plan.Meta, Codec: plan.MetaCodec})
+		if k != kind.Plain {
+			return k
+		}
+		if plan.Refusal() == nil {
+			return kind.OfPlan(plan)
+		}
 	}
-	err = CheckLedger(VisibleMeta(plan), plan.Report.Last)
-	if errors.Is(err, segment.ErrVersion) { // only a newer walctl can judge it
-		return "", nil
+	if meta := OldestMeta(ctx, l.Dir); meta.Data != nil {
+		return l.KindOf(meta)
 	}
-	return "Restore the queue from a backup or an archive", err
+	names, _ := l.FS.List(l.Path) // the command reports that error when it reads the log
+	return kind.OfFiles(names)
 }
 
-// tellingMeta returns the visible part of a meta that says what the log holds. plan may be nil.
-func tellingMeta(ctx context.Context, dir logdir.Dir, plan *recovery.Plan) []byte {
-	if plan != nil && plan.Refusal() == nil {
-		return VisibleMeta(plan)
+// KindOf returns the kind of a meta as it is stored. Adapters up to 227d60c6 encrypt their names, so it tries the keys too.
+func (l Log) KindOf(meta recovery.Piece) *kind.Kind {
+	k := kind.OfPiece(meta)
+	if k != kind.Plain || meta.Codec == 0 || l.Keys == nil {
+		return k
 	}
-	meta := OldestMeta(ctx, dir)
-	return codec.Visible(meta.Codec, meta.Data)
+	plain, _ := l.Keys.Codec().DecodePiece(meta) // without the key, it stays a plain log
+	return kind.Of(plain)
 }
 
-// Refusal says why a command is only for plain logs, or what to do instead. An empty text allows that content.
-type Refusal struct{ Command, Set, Machine, Queue string }
-
-// Check returns an error if dir holds something that r refuses.
-func (r Refusal) Check(ctx context.Context, dir logdir.Dir) error {
-	switch meta := OldestMeta(ctx, dir); {
-	case r.Set != "" && IsSetRoot(meta):
-		return fmt.Errorf("%s: %s is a set of streams: %s", r.Command, dir.Path, r.Set)
-	case r.Machine != "" && IsMachineRoot(meta):
-		return fmt.Errorf("%s: %s has a state machine: %s", r.Command, dir.Path, r.Machine)
-	case r.Queue != "" && IsLedger(meta):
-		return fmt.Errorf("%s: %s has a queue: %s", r.Command, dir.Path, r.Queue)
+// OwnerRefusal returns an error if the owner of the log that plan describes does not open it, although wal.Open does.
+func OwnerRefusal(plan *recovery.Plan) error {
+	meta := VisibleMeta(plan)
+	if kind.Of(meta).HasStreams { // only its streams show what is lost
+		return nil
 	}
-	return nil
+	return kind.Check(meta, plan.Report.First, plan.Report.Last)
 }

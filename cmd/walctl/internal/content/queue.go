@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
-	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -15,29 +15,9 @@ import (
 	"github.com/tidemark/tidemark/wal/queue"
 )
 
-// LostSaveNote is for a queue that may have lost its newest ledger.
-const LostSaveNote = "Its newest save may be lost. Items may then come again, and consumers may be missing."
-
-// IsLedger reports whether a meta is that of a queue.
-func IsLedger(meta recovery.Piece) bool {
-	return queuefmt.IsLedger(codec.Visible(meta.Codec, meta.Data))
-}
-
 // IsQueue reports whether the log is a queue. The log may be damaged, and plan may be nil.
 func (l Log) IsQueue(ctx context.Context, plan *recovery.Plan) bool {
-	return queuefmt.IsLedger(tellingMeta(ctx, l.Dir, plan))
-}
-
-// CheckLedger returns an error unless a queue opens with that meta and that last record.
-func CheckLedger(meta []byte, last segment.LSN) error {
-	ledger, err := queuefmt.ParseLedger(meta)
-	if err != nil {
-		return err
-	}
-	if ledger.Reach() > last {
-		return fmt.Errorf("a consumer has got item %d, but the queue ends at %d", ledger.Reach(), last)
-	}
-	return nil
+	return l.Kind(ctx, plan) == kind.Queue
 }
 
 // ItemOf splits a record of a queue.

@@ -9,21 +9,14 @@ import (
 	"strconv"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/internal/codec"
-	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 )
 
-// IsSetRoot reports whether a meta is that of a set of streams.
-func IsSetRoot(meta recovery.Piece) bool {
-	return streamop.IsRoot(codec.Visible(meta.Codec, meta.Data))
-}
-
 // IsSet reports whether the log is a set of streams. The log may be damaged, and plan may be nil.
 func (l Log) IsSet(ctx context.Context, plan *recovery.Plan) bool {
-	return streamop.IsRoot(tellingMeta(ctx, l.Dir, plan))
+	return l.Kind(ctx, plan).HasStreams
 }
 
 // OpenSet opens the set. Its errors are those of [streams.Open].

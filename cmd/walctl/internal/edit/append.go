@@ -2,6 +2,7 @@ package edit
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,12 +14,13 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// NoAppend refuses the logs whose records are no lines. The caller of [Append] checks it before it opens the input.
-var NoAppend = content.Refusal{
-	Command: "append",
-	Set:     "a line is no op, and the set would no longer open",
-	Machine: "let its program make the change, with Machine.Do",
-	Queue:   "let its program add the items, with Queue.Put",
+// MayAppend refuses a log whose records are no lines. The caller of [Append] asks it before it opens the input.
+func MayAppend(ctx context.Context, log content.Log) error {
+	k := kindOf(ctx, log)
+	if k.NoAppend != "" {
+		return fmt.Errorf("append: %s has %s: %s", log.Path, k.Name, k.NoAppend)
+	}
+	return nil
 }
 
 // AppendOptions are the options of [Append].

@@ -4,6 +4,7 @@ package edit
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,11 +12,19 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/queue"
 )
+
+// kindOf returns the kind of the log. If there is none, or it cannot be read, the command's Open says so.
+func kindOf(ctx context.Context, log content.Log) *kind.Kind {
+	plan, _ := recovery.Examine(log.Config())
+	return log.Kind(ctx, plan)
+}
 
 // Rotated is the result of [Rotate].
 type Rotated struct {
@@ -29,7 +38,7 @@ type Rotated struct {
 // Rotate ends the newest segment.
 func Rotate(log logdir.Dir) (Rotated, error) {
 	o := wal.Options{FS: log.FS, MustExist: true, Codec: keyring.AsStored}
-	owner.Grant(&o, owner.Sets|owner.Journals|owner.Machines|owner.Queues) // a new segment does them no harm
+	owner.Grant(&o, owner.Tool) // a new segment does them no harm
 	l, err := wal.Open(log.Path, &o)
 	if err != nil {
 		return Rotated{}, log.Explain(err)

@@ -29,22 +29,14 @@ type Truncated struct {
 	Done    bool          `json:"done" doc:"false with -n"`
 }
 
-var noTruncation = content.Refusal{
-	Command: "truncate",
-	Set: "that would lose records of any stream, or undo truncations. " +
-		"The program truncates the streams, and the set frees the space",
-	Machine: "it frees space itself, at each save. For an earlier state, use walctl restore, or export and import -to",
-	Queue:   "it frees space itself. walctl consumers shows who keeps old items",
-}
-
-// Truncate drops records of a plain log, durably.
+// Truncate drops records durably, unless the owner of the log needs them.
 func Truncate(ctx context.Context, dir logdir.Dir, t Truncation) (Truncated, error) {
 	s, err := dir.Survey()
 	if err != nil {
 		return Truncated{}, err
 	}
-	if err := noTruncation.Check(ctx, dir); err != nil {
-		return Truncated{}, err
+	if k := kindOf(ctx, content.Log{Dir: dir}); k.NoTruncate != "" {
+		return Truncated{}, fmt.Errorf("truncate: %s has %s: %s", dir.Path, k.Name, k.NoTruncate)
 	}
 	sizes := map[uint64]int64{}
 	for _, h := range s.Segments {

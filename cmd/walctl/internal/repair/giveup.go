@@ -8,6 +8,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/recovery"
@@ -52,7 +53,7 @@ func (r *repairer) giveUp() (Result, error) {
 	if r.opts.DropAll {
 		o.CoveredLSN = accepted.Last
 	}
-	owner.Grant(&o, owner.Sets|owner.Journals|owner.Machines) // they need repairs too
+	owner.Grant(&o, owner.Tool)
 	log, err := wal.Open(r.log.Path, &o)
 	if err != nil {
 		return Result{}, err
@@ -95,7 +96,7 @@ func (r *repairer) endMachine(set *streams.Set) (result Result, err error) {
 	cost := verify.Range{First: end + 1, Last: st.LastLSN()}
 	switch {
 	case err != nil:
-		return result, fmt.Errorf("%w. %s", err, content.RestoreAdvice)
+		return result, fmt.Errorf("%w. %s", err, kind.Machine.Restore)
 	case end == cost.Last:
 		return result, errors.New("the machine has lost no record, so there is nothing to give up")
 	case r.opts.AcceptLoss != cost.String():

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/recovery"
 )
 
@@ -16,14 +17,14 @@ func (r *repairer) report(ctx context.Context, repairs int) (Result, error) {
 		return Result{}, err
 	}
 	result := Result{Whole: plan.Refusal() == nil}
-	remedy, ownerErr := content.OwnerRefusal(plan)
+	ownerErr := content.OwnerRefusal(plan)
 	switch {
 	case !result.Whole && r.opts.DryRun && repairs > 0:
 		return Result{Summary: "the log is damaged; run repair without -n, which then says whether records stay lost"}, nil
 	case !result.Whole && !r.isSet:
 		return r.reportLoss()
 	case ownerErr != nil:
-		result = Result{Summary: ownerErr.Error(), Advice: []string{remedy + "."}}
+		result = Result{Summary: ownerErr.Error(), Advice: []string{kind.OfPlan(plan).Restore + "."}}
 	case plan.Report.Tail == recovery.TailAmbiguous:
 		result.Summary = "nothing is left to repair here; the next Open will cut off the end, " +
 			"which is an interrupted write or damaged records"

@@ -11,11 +11,11 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
-	"github.com/tidemark/tidemark/cmd/walctl/internal/raftfile"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stream"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/codec"
-	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/internal/kind"
+	"github.com/tidemark/tidemark/internal/raftfile"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -90,7 +90,7 @@ func (s *saver) save(show progress.Display) (Saved, error) {
 	if err := s.ctx.Err(); err != nil { // what could not be read after that is not lost
 		return Saved{}, err
 	}
-	s.saved.IsSet = streamop.IsRoot(s.visible)
+	s.saved.IsSet = kind.Of(s.visible).HasStreams
 	return s.saved, s.stream.End(s.saved.Next)
 }
 
@@ -124,6 +124,8 @@ func (s *saver) examine() (err error) {
 	}
 	s.refusal = cmp.Or(err, s.plan.Refusal())
 	s.saved.Next = 0
+	meta := content.VisibleMeta(s.plan)
+	lacks := kind.Check(meta, s.plan.Report.First, s.plan.Report.Last)
 	if s.refusal == nil {
 		s.saved.Next = s.plan.Report.First
 	}
@@ -141,11 +143,9 @@ func (s *saver) examine() (err error) {
 		return adviseRecover(s.refusal)
 	case s.snapshot != nil && s.snapshot.Err != nil:
 		return adviseRecover(s.snapshot.Err)
-	case streamop.LostBelow(content.VisibleMeta(s.plan), s.plan.Report.First) != 0:
-		return adviseRecover(streamop.ErrLost)
-	case content.MachineGap(s.plan) != nil:
-		return adviseRecover(content.MachineGap(s.plan))
-	case streamop.IsRoot(content.VisibleMeta(s.plan)):
+	case lacks != nil:
+		return adviseRecover(lacks)
+	case kind.Of(meta).HasStreams:
 		return refuseIncompleteSet(s.ctx, "export", s.log)
 	}
 	return nil
@@ -243,13 +243,13 @@ func (s *saver) write(p recovery.Piece) error {
 	return s.stream.Write(p)
 }
 
-// announceOwner writes the meta of a set or a queue if the stream would begin with a gap. The meta
+// announceOwner writes the meta of an owner that keeps its LSNs, if the stream would begin with a gap. The meta
 // tells import to fill that gap.
 func (s *saver) announceOwner(next segment.LSN) error {
 	if s.began {
 		return nil
 	}
-	if meta := content.OldestMeta(s.ctx, s.log.Dir); content.IsSetRoot(meta) || content.IsLedger(meta) {
+	if meta := content.OldestMeta(s.ctx, s.log.Dir); kind.OfPiece(meta).KeepsLSNs() {
 		meta.LSN = next
 		return s.write(meta)
 	}

@@ -7,10 +7,11 @@ import (
 	"io"
 	"math"
 
-	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stream"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -46,8 +47,7 @@ type Imported struct {
 	Cut     bool        `json:"cut,omitempty" doc:"true: IN was cut off, and -partial has accepted it"`
 	Empty   int         `json:"empty,omitempty" doc:"in a set of streams or a queue: empty records that stand for missing ones"`
 
-	IsMachine bool `json:"-"`
-	IsQueue   bool `json:"-"`
+	Kind *kind.Kind `json:"-"`
 }
 
 // Import makes a new log in dir from the stream at path. dir must be missing or empty. The log is durable when
@@ -71,7 +71,7 @@ func Import(ctx context.Context, path string, dir logdir.Dir, o ImportOptions) (
 	if err != nil {
 		return Imported{}, err
 	}
-	i := &importer{ctx: ctx, opts: o, out: builder{stage: stage, segmentSize: o.SegmentSize}}
+	i := &importer{ctx: ctx, opts: o, kind: kind.Plain, out: builder{stage: stage, segmentSize: o.SegmentSize}}
 	err = i.makeLog(r, stage)
 	err = stage.finish(err)
 	if err != nil {
@@ -110,11 +110,9 @@ func (i *importer) makeLog(r *stream.Reader, stage *staging) error {
 		return err
 	}
 	log := i.out.log
-	if err := content.CheckMachine(log.Meta(), log.FirstLSN(), log.LastLSN()); i.isMachine && err != nil {
-		return fmt.Errorf("in the new log, %w. %s. %s", err, content.RestoreAdvice, recordsOnlyAdvice)
-	}
-	if err := content.CheckLedger(log.Meta(), log.LastLSN()); i.isQueue && err != nil {
-		return fmt.Errorf("the new queue would not open: %w. %s", err, recordsOnlyAdvice)
+	if err := i.kind.Check(log.Meta(), log.FirstLSN(), log.LastLSN()); err != nil && !i.kind.HasStreams { // verify lists a set's losses
+		return fmt.Errorf("the new log would have %s, and %w. %s. %s",
+			words.Span(log.FirstLSN(), log.LastLSN()), err, i.kind.Restore, recordsOnlyAdvice)
 	}
 	return snapshot.complete(log, i.opts.Snapshot)
 }
@@ -125,15 +123,14 @@ const recordsOnlyAdvice = "To make a log that only tools can read, pass -records
 func (i *importer) result(dir string, next segment.LSN) Imported {
 	log := i.out.log
 	result := Imported{
-		Dir:       dir,
-		First:     log.FirstLSN(),
-		Last:      log.LastLSN(),
-		LeftOut:   i.read - i.out.written,
-		OldMeta:   i.oldMeta && log.Meta() != nil,
-		Cut:       i.cut,
-		Empty:     i.empty,
-		IsMachine: i.isMachine,
-		IsQueue:   i.isQueue,
+		Dir:     dir,
+		First:   log.FirstLSN(),
+		Last:    log.LastLSN(),
+		LeftOut: i.read - i.out.written,
+		OldMeta: i.oldMeta && log.Meta() != nil,
+		Cut:     i.cut,
+		Empty:   i.empty,
+		Kind:    i.kind,
 	}
 	if i.opts.From < result.First {
 		result.Lacks = i.opts.From

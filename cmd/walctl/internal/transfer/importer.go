@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stream"
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -24,9 +24,8 @@ type importer struct {
 	out  builder
 
 	// What the metas so far say that the log holds.
-	root      *streamop.Root // the last one; nil: it is no set of streams
-	isMachine bool
-	isQueue   bool
+	kind *kind.Kind
+	root *streamop.Root // the last one; nil: it is no set of streams
 
 	next    segment.LSN // of the input; 0: no record was read
 	end     segment.LSN // the LSN before which a gap or To has ended the log; 0: none has
@@ -117,19 +116,8 @@ func (i *importer) takeMeta(p recovery.Piece) error {
 	if p.Codec == 0 && len(p.Data) > wal.MaxMetaSize { // the log allows for the bytes of encryption
 		return fmt.Errorf("%w: a meta of %d bytes, want at most %d", wal.ErrTooLarge, len(p.Data), wal.MaxMetaSize)
 	}
-	if content.IsSetRoot(p) {
-		if err := i.takeRoot(codec.Visible(p.Codec, p.Data)); err != nil {
-			return err
-		}
-	}
-	if content.IsLedger(p) {
-		if err := i.takeLedger(); err != nil {
-			return err
-		}
-	}
-	i.isMachine = i.isMachine || content.IsMachineRoot(p)
-	if i.isMachine && i.opts.Renumber {
-		return errors.New("this is a state machine, and -renumber would hide that its state lacks records. " + keepAdvice)
+	if err := i.takeKind(p); err != nil {
+		return err
 	}
 	i.reach(max(p.LSN, 1) - 1)
 	if i.end != 0 {
@@ -143,23 +131,26 @@ func (i *importer) takeMeta(p recovery.Piece) error {
 	return i.out.add(p)
 }
 
-// takeRoot takes the meta of a set.
-func (i *importer) takeRoot(meta []byte) error {
-	if i.opts.KeepToGap || i.opts.Renumber || i.opts.From != 0 || i.opts.To != NoEnd {
-		return errors.New("this is a set of streams, which needs all its LSNs: " +
-			"-keep-to-gap, -renumber, -from and -to would undo truncations " +
-			"or lose records in any stream. Leave them out: import then keeps all that can be read")
+// takeKind notes the kind of a meta. It refuses the options that would ruin such a log.
+func (i *importer) takeKind(meta recovery.Piece) error {
+	if k := kind.OfPiece(meta); k != kind.Plain {
+		i.kind = k
 	}
-	root, err := streamop.DecodeRoot(meta)
-	i.root = &root
-	return err
-}
-
-func (i *importer) takeLedger() error {
-	if i.opts.KeepToGap || i.opts.Renumber || i.opts.From != 0 {
-		return errors.New("this is a queue: with -keep-to-gap, -renumber or -from, its consumers would miss sound items. " +
-			"Leave them out: import then keeps all that can be read")
+	movesRecords := i.opts.KeepToGap || i.opts.Renumber || i.opts.From != 0
+	switch k := i.kind; {
+	case k.HasStreams && (movesRecords || i.opts.To != NoEnd):
+		return fmt.Errorf("this is %s, which needs all its LSNs: -keep-to-gap, -renumber, -from and -to would undo truncations "+
+			"or lose records in any stream. %s", k.Name, leaveOutAdvice)
+	case k.KeepsLSNs() && movesRecords:
+		return fmt.Errorf("this is %s: with -keep-to-gap, -renumber or -from, it would lose sound items. %s", k.Name, leaveOutAdvice)
+	case !k.Renumbers && i.opts.Renumber:
+		return fmt.Errorf("this is %s, and -renumber would hide that it lacks records. %s", k.Name, keepAdvice)
+	case kind.OfPiece(meta).HasStreams:
+		root, err := streamop.DecodeRoot(codec.Visible(meta.Codec, meta.Data))
+		i.root = &root
+		return err
 	}
-	i.isQueue = true
 	return nil
 }
+
+const leaveOutAdvice = "Leave them out: import then keeps all that can be read"

@@ -8,18 +8,18 @@ import (
 	"github.com/tidemark/tidemark/segment"
 )
 
-// This file says what an import does where the input lacks records. For a plain log or a machine, the options
-// decide. A set of streams and a queue know their records by their LSNs, so these must stay. Their gaps get empty
-// records, which both take for damaged ones.
+// This file says what an import does where the input lacks records. For most kinds of log, the options decide.
+// Some owners know their records by their LSNs, so these must stay. Their gaps get empty records, which they take
+// for damaged ones.
 
-const keepAdvice = "To keep the machine's state before the first gap, pass -keep-to-gap"
+const keepAdvice = "To keep the state before the first gap, pass -keep-to-gap"
 
 // takeGap decides what happens at a gap.
 func (i *importer) takeGap(p recovery.Piece) error {
 	if i.root != nil {
 		return i.fillSetGap(p)
 	}
-	if i.isQueue {
+	if i.kind.KeepsLSNs() {
 		return i.fillQueueGap(p)
 	}
 	i.next = max(p.LSN, p.Last+1) // Unknown+1 is 0
@@ -36,7 +36,7 @@ func (i *importer) takeGap(p recovery.Piece) error {
 	case i.opts.KeepToGap:
 		i.end = max(p.LSN, 1)
 		return nil
-	case i.isMachine:
+	case !i.kind.Renumbers:
 		return fmt.Errorf("%s. %s", words.Gap(p), keepAdvice)
 	}
 	return fmt.Errorf("%s; pass -keep-to-gap, -from and -to, or -renumber: see \"walctl help import\"", words.Gap(p))

@@ -7,8 +7,7 @@ import (
 	"io"
 	"path/filepath"
 
-	"github.com/tidemark/tidemark/cmd/walctl/internal/raftfile"
-	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/raftfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -39,17 +38,10 @@ func (s *importedSnapshot) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
-// complete checks that an etcdraft node can start with log, and gives the file its name. If from is
+// complete checks the file that an etcdraft node needs with log, and gives it its name. If from is
 // not empty, it first copies the file at that path. A log of another program needs nothing.
 func (s *importedSnapshot) complete(log *wal.Log, from string) error {
-	meta := log.Meta()
-	first := log.FirstLSN()
-	last := log.LastLSN()
-	if err := raftfile.CheckEntries(meta, first, last); err != nil {
-		return fmt.Errorf("%w, and the log would have %s: let the node join its group again as a new node. %s",
-			err, words.Span(first, last), recordsOnlyAdvice)
-	}
-	name, ok := raftfile.Named(meta)
+	name, ok := raftfile.Named(log.Meta())
 	if !ok && from != "" {
 		return errors.New("-snapshot is for the log of an etcdraft node, but no meta of this log names a snapshot")
 	} else if !ok {

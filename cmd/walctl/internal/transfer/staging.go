@@ -11,7 +11,8 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
-	"github.com/tidemark/tidemark/cmd/walctl/internal/raftfile"
+	"github.com/tidemark/tidemark/internal/kind"
+	"github.com/tidemark/tidemark/internal/raftfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -60,9 +61,8 @@ func (s *staging) checkEmpty(ctx context.Context) error {
 	names, err := s.fsys.List(s.dir)
 	for _, name := range names {
 		if !segment.IsHidden(name) && name != "lost+found" && name != segment.LockName {
-			refusal := content.Refusal{Command: "import", Set: "import makes a new log, and needs an empty directory"}
-			if err := refusal.Check(ctx, logdir.Dir{FS: s.fsys, Path: s.dir}); err != nil {
-				return err
+			if k := (content.Log{Dir: logdir.Dir{FS: s.fsys, Path: s.dir}}).Kind(ctx, nil); k != kind.Plain {
+				return fmt.Errorf("import: %s is not empty: it has %s. import makes a new log, and needs an empty directory", s.dir, k.Name)
 			}
 			return fmt.Errorf("import: %s is not empty: it has %s: %w", s.dir, name, fs.ErrExist)
 		}

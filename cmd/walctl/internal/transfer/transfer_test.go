@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logtest"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stream"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -41,7 +42,7 @@ func TestImportOfAnExportIsTheSameLog(t *testing.T) {
 	require.NoError(t, err)
 	got, err := importNew(t, disk, saved, ImportOptions{})
 	require.NoError(t, err)
-	require.Equal(t, Imported{Dir: "new", First: 1, Last: 6}, got)
+	require.Equal(t, Imported{Kind: kind.Plain, Dir: "new", First: 1, Last: 6}, got)
 	require.Equal(t, "1 2 3 4 5 6", disk.Records("new"))
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -40,9 +41,9 @@ func (r *readable) add(p recovery.Piece) {
 	switch {
 	case p.Kind == recovery.PieceRecord:
 		r.next = p.LSN + 1
-	case p.Kind == recovery.PieceMeta && content.IsMachineRoot(p):
+	case p.Kind == recovery.PieceMeta && kind.OfPiece(p) == kind.Machine:
 		r.root = bytes.Clone(codec.Visible(p.Codec, p.Data))
-	case p.Kind == recovery.PieceMeta && content.IsLedger(p):
+	case p.Kind == recovery.PieceMeta && kind.OfPiece(p).OnDamage == kind.Passes:
 		r.isQueue = true
 	case p.Kind == recovery.PieceGap && p.Last >= p.LSN:
 		r.lost++
@@ -103,7 +104,7 @@ func (l Loss) DropAllRuinsMachine() bool { return l.ruins(l.Range.Last+1, l.Rang
 // ruins reports whether the log has a machine that cannot open if the recovery leaves the records first to last.
 // The recovery also takes the root back to the time of the damage.
 func (l Loss) ruins(first, last segment.LSN) bool {
-	return l.found.root != nil && content.CheckMachine(content.VisibleMeta(l.plan), first, last) != nil
+	return l.found.root != nil && kind.Machine.Check(content.VisibleMeta(l.plan), first, last) != nil
 }
 
 // fromAdvice comes before the directory of the log.
@@ -151,7 +152,7 @@ const importAdvice = "Nothing is lost: the state machine opens with a new log. A
 
 // keepsMachine reports whether the log has a machine whose whole state a plain import keeps.
 func (l Loss) keepsMachine() bool {
-	return l.AllReadable && content.CheckMachine(l.found.root, l.plan.Front.First, l.found.next-1) == nil
+	return l.AllReadable && kind.Machine.Check(l.found.root, l.plan.Front.First, l.found.next-1) == nil
 }
 
 // MachineAdvice says what to do for a machine that the recovery would ruin.
@@ -167,7 +168,7 @@ func (l Loss) MachineAdvice() string {
 		return fmt.Sprintf("Nothing is lost: the snapshot covers the damage. After walctl recover: walctl import -from %d OUT NEW",
 			root.Covered+1)
 	}
-	return "The state machine has no whole state before the damage. " + content.RestoreAdvice
+	return "The state machine has no whole state before the damage. " + kind.Machine.Restore
 }
 
 // storeMayCover reports whether the log has a machine with a store, which may have saved the lost records.
@@ -190,7 +191,7 @@ func (l Loss) queueAdvice() []string {
 	lines = append(lines,
 		"The queue also opens as it is. Its consumers then pass the damaged items for good, so try a repair first.")
 	if l.passing.Report.MetaUnknown {
-		lines = append(lines, content.LostSaveNote)
+		lines = append(lines, kind.Queue.LostMeta)
 	}
 	if l.passing.Report.EndUnknown {
 		lines = append(lines, fmt.Sprintf("Items after %d may be lost uncounted, and new items get their IDs.", l.passing.Report.Last))

@@ -7,9 +7,10 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
-	"github.com/tidemark/tidemark/cmd/walctl/internal/raftfile"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/archivefile"
+	"github.com/tidemark/tidemark/internal/kind"
+	"github.com/tidemark/tidemark/internal/raftfile"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -96,7 +97,7 @@ func (v *Result) Advice() (n Notes, err error) {
 // noteContent is about what a log holds whose own files are in order.
 func (v *Result) noteContent(n *Notes) {
 	if v.OwnerErr != nil {
-		n.addf("%s.", v.ownerRemedy)
+		n.addf("%s.", kind.OfPlan(v.Plan).Restore)
 	}
 	if v.snapshot != nil {
 		n.addf("%s", v.snapshot.Advice())

@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -102,7 +103,7 @@ func (c *SetCheck) checkMachine(dir string, st *streams.Stream, lastLost segment
 		"walctl repair -stream %s -accept-loss %d-%d -reuse-lsns %s",
 		words.Quoted(st.Name()), end+1, st.LastLSN(), words.Quoted(dir))
 	if err != nil {
-		advice = fmt.Sprintf("%s. %s.", words.Plain(err), content.RestoreAdvice)
+		advice = fmt.Sprintf("%s. %s.", words.Plain(err), kind.Machine.Restore)
 	}
 	if root.Kind == machinefmt.InStore {
 		advice = fmt.Sprintf("if its store has saved LSN %d, the machine opens, and nothing is lost. Otherwise, %s",

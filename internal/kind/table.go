@@ -1,0 +1,234 @@
+package kind
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/internal/queuefmt"
+	"github.com/tidemark/tidemark/internal/raftfile"
+	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/segment"
+)
+
+var table = []*Kind{Plain, Set, Journal, Machine, Queue, etcdraft, hashiraft, pebblewal, tidwall, otel}
+
+// Plain is a log of a program that the table does not know.
+var Plain = &Kind{
+	ID:        "plain",
+	Name:      "a plain log",
+	LostMeta:  "Its meta may be an old one, since a newer one may be lost. Do not start a raft node with it.",
+	Renumbers: true,
+	Restore:   "Restore the log from a backup or an archive",
+}
+
+// Set is the log of package streams.
+var Set = &Kind{
+	ID:      "set",
+	Name:    "a set of streams",
+	hasMeta: streamop.IsRoot,
+	hasFile: raftfile.IsGroupName,
+
+	Grant:     owner.Sets,
+	HowToOpen: "open it with streams.Open",
+	NoAppend:  "a line is no op, and the set would no longer open",
+	NoTruncate: "that would lose records of any stream, or undo truncations. " +
+		"The program truncates the streams, and the set frees the space",
+
+	HasStreams: true,
+	oldest:     func(meta []byte) segment.LSN { return streamop.LostBelow(meta, ^segment.LSN(0)) },
+	check:      checkSet,
+
+	OnDamage: Replays,
+	HasVotes: true, // a stream may be a raft node
+	Consent:  "A raft node in the set then refuses to start. " + rejoin,
+	Restore:  "Restore the set from a backup or an archive",
+}
+
+func checkSet(meta []byte, first, _ segment.LSN) error {
+	if streamop.LostBelow(meta, first) != 0 { // no truncation, although it looks like one
+		return streamop.ErrLost
+	}
+	return nil
+}
+
+// The names by which a journal is known. It gets its meta only with its first record, and has the empty file until then.
+const (
+	JournalPrefix = "tmjournal/"
+	JournalFile   = segment.JournalMarkPrefix + "self"
+)
+
+// Journal is the log of package journal.
+var Journal = &Kind{
+	ID:      "journal",
+	Name:    "a journal",
+	prefix:  JournalPrefix,
+	hasFile: func(name string) bool { return name == JournalFile },
+
+	Grant:      owner.Journals,
+	HowToOpen:  "pass the directory above it to journal.Open",
+	NoAppend:   "its records are writes to the logs beside it",
+	NoTruncate: "the logs beside it would lose records. It frees space itself",
+
+	OnDamage: Refuses,
+	Restore:  "Restore the journal together with all its logs from a backup",
+}
+
+// Machine is the log of package machine.
+var Machine = &Kind{
+	ID:      "machine",
+	Name:    "a state machine",
+	hasMeta: machinefmt.IsRoot,
+
+	Grant:      owner.Machines,
+	HowToOpen:  "open it with package machine",
+	NoAppend:   "let its program make the change, with Machine.Do",
+	NoTruncate: "it frees space itself, at each save. For an earlier state, use walctl restore, or export and import -to",
+
+	oldest:   oldestOfMachine,
+	hasState: func(meta []byte) bool { return oldestOfMachine(meta) != 0 },
+	check:    machinefmt.Check,
+
+	OnDamage: Replays,
+	Restore:  "Restore the machine from a backup or an archive",
+}
+
+func oldestOfMachine(meta []byte) segment.LSN {
+	root, ok := machinefmt.Needs(meta)
+	if !ok {
+		return 0
+	}
+	return root.Covered + 1
+}
+
+// Queue is the log of package queue.
+var Queue = &Kind{
+	ID:      "queue",
+	Name:    "a queue",
+	hasMeta: queuefmt.IsLedger,
+	hasFile: func(name string) bool { return name == segment.LedgerName },
+
+	Grant:      owner.Queues,
+	HowToOpen:  "open it with queue.Open",
+	NoAppend:   "let its program add the items, with Queue.Put",
+	NoTruncate: "it frees space itself. walctl consumers shows who keeps old items",
+
+	oldest: oldestOfQueue,
+	check:  checkQueue,
+
+	OnDamage:  Passes,
+	BlankMeta: func(first segment.LSN) []byte { return (&queuefmt.Ledger{Front: first}).Encode() },
+	LostMeta:  "Its newest save may be lost. Items may then come again, and consumers may be missing.",
+	Restore:   "Restore the queue from a backup or an archive",
+}
+
+func oldestOfQueue(meta []byte) segment.LSN {
+	ledger, _ := queuefmt.ParseLedger(meta) // checkQueue reports the error
+	return ledger.Front
+}
+
+// checkQueue lets the log begin after the ledger's front. On a full disk, a queue drops acknowledged items before it saves.
+func checkQueue(meta []byte, _, last segment.LSN) error {
+	ledger, err := queuefmt.ParseLedger(meta)
+	switch {
+	case errors.Is(err, segment.ErrVersion):
+		return nil
+	case err != nil:
+		return err
+	case ledger.Reach() > last:
+		return fmt.Errorf("a consumer has got item %d, but the queue ends at %d", ledger.Reach(), last)
+	}
+	return nil
+}
+
+// The texts for a raft node.
+const (
+	rejoin = "Let it join its group again as a new node. If no other node is left, set the adapter's option AcceptRestored."
+
+	raftNoAppend   = "only raft may add entries"
+	raftNoTruncate = "other nodes rely on its entries. Raft drops them after a snapshot"
+	raftLostMeta   = "The raft node may lose its newest term and vote, and entries that other nodes rely on."
+	raftConsent    = "It then refuses to start. " + rejoin
+	raftRestore    = "Let the node join its group again as a new node. If no other node is left, restore a backup or an archive"
+)
+
+var etcdraft = &Kind{
+	ID:      "etcdraft",
+	Name:    "a raft node of etcdraft",
+	prefix:  "etcdraft/",
+	hasFile: raftfile.IsName,
+
+	NoAppend:   raftNoAppend,
+	NoTruncate: raftNoTruncate,
+
+	check: raftfile.CheckEntries,
+
+	LostMeta: raftLostMeta,
+	HasVotes: true,
+	Consent:  raftConsent,
+	Restore:  raftRestore,
+}
+
+var hashiraft = &Kind{
+	ID:     "hashiraft",
+	Name:   "a raft node of hashiraft",
+	prefix: "hashiraft/",
+
+	NoAppend:   raftNoAppend,
+	NoTruncate: raftNoTruncate,
+
+	check: checkImported,
+
+	LostMeta: raftLostMeta,
+	HasVotes: true,
+	Consent:  raftConsent,
+	Restore:  raftRestore,
+}
+
+var pebblewal = &Kind{
+	ID:     "pebblewal",
+	Name:   "the batches of a Pebble database",
+	prefix: "pebblewal/",
+
+	NoAppend:   "a line is no batch, and the database would no longer open",
+	NoTruncate: "Pebble may need any batch. DB.Flush frees the space",
+
+	OnDamage: Salvages,
+	Consent:  "If pebblewal.Open then returns ErrMismatch, call Attach with Options.LogIsLost.",
+	Restore: "Restore the database from a checkpoint or another backup. " +
+		"To go on without the batches that Pebble has not flushed, move the log away, and call Attach with Options.LogIsLost",
+}
+
+var tidwall = &Kind{
+	ID:     "tidwall",
+	Name:   "a log of adapter/tidwall",
+	prefix: "tidwall/",
+
+	check: checkImported,
+
+	Renumbers: true,
+	Consent:   "If no entry is left, the program needs Options.AllowEmpty.",
+	Restore:   Plain.Restore,
+}
+
+// checkImported refuses the meta that an adapter has during an import.
+func checkImported(meta []byte, _, _ segment.LSN) error {
+	if bytes.Equal(meta, []byte("hashiraft/importing\n")) || bytes.Equal(meta, []byte("tidwall/1\nimporting\n")) {
+		return errors.New("the log has only a part of an import")
+	}
+	return nil
+}
+
+var otel = &Kind{
+	ID:     "otel",
+	Name:   "a collector's storage",
+	prefix: "otel/",
+
+	NoAppend:   "a foreign record can hide its items",
+	NoTruncate: "that would drop items that the collector has not sent. It frees space itself",
+
+	OnDamage: Passes,
+	Restore:  "Restore the log from a backup",
+}
