@@ -27,10 +27,12 @@ func (m *core) admit(ctx context.Context, c *call) error {
 	defer m.mu.Unlock()
 	for err == nil {
 		m.revokeCredit()
+		if err := m.ended(); err != nil {
+			return err
+		}
+		m.beginDropping() // the first call has no credit, so it comes here
 		behind := m.opts.MaxUnsaved > 0 && m.backlog() >= m.opts.MaxUnsaved
 		switch {
-		case m.ended() != nil:
-			return m.ended()
 		case behind && m.mu.retry != nil:
 			return fmt.Errorf("%w: %s has %d, and its last save has failed: %v", ErrBehind, m.name, m.backlog(), m.mu.saveErr)
 		case m.mu.pauses > 0:

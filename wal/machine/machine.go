@@ -67,6 +67,8 @@ type core struct {
 		durable   wal.LSN           // the log is durable at least up to here
 		applying  bool              // a goroutine is in applyRun
 
+		awaitsHolds bool // no call has come since Open, so the machine drops no record of its own log
+
 		saving       bool          // the goroutine that saves runs
 		demand       *job          // the calls of Save that no save has begun for
 		retry        *time.Timer   // not nil: a save has failed, and the next one waits for this
@@ -99,8 +101,11 @@ func (m *Machine[S, R]) View(read func(state S)) error {
 	return nil
 }
 
-// Log returns the log that has the machine's records: its own, or that of its set. Use it for Checkpoint, Stats and holds,
-// and for an archive. Its appends and truncations return [wal.ErrOwned]. Do not close it.
+// Log returns the log that has the machine's records: its own, or that of its set. Use it for Stats and holds, and for an
+// archive. Its appends and truncations return [wal.ErrOwned]. Do not close it.
+//
+// After Open, make your holds again before the first Do, DoBatch, Shrink or Save. The machine drops no record of its own log
+// until then. A hold on the log of a set keeps only files: a save still drops the records of the machine's stream.
 func (m *Machine[S, R]) Log() *wal.Log { return m.log.files() }
 
 // Err returns nil until the machine has stopped or is closed, and then the reason. To go on, close it and open it

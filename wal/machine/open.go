@@ -138,6 +138,7 @@ func (m *Machine[S, R]) beginWriting() (err error) {
 		return err
 	}
 	m.watch()
+	m.mu.awaitsHolds = m.opts.Set == nil
 	if m.adopts() {
 		return m.takeOver()
 	}
@@ -162,7 +163,10 @@ func (m *Machine[S, R]) takeOver() error {
 		return err
 	}
 	m.disk.join(&m.core)
-	return m.Save(context.Background())
+	m.mu.Lock()
+	saved := m.demandSave()
+	m.mu.Unlock()
+	return saved.wait(context.Background())
 }
 
 // readRoot returns the root of a machine of that kind. It gives a new log its first root.

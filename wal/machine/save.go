@@ -40,13 +40,19 @@ func (m *Machine[S, R]) Save(ctx context.Context) error {
 		m.mu.Unlock()
 		return err
 	}
+	m.beginDropping()
+	demand := m.demandSave()
+	m.mu.Unlock()
+	return demand.wait(ctx)
+}
+
+// demandSave returns the job of a save that has not begun yet. Requires mu.
+func (m *core) demandSave() *job {
 	if m.mu.demand == nil {
 		m.mu.demand = newJob()
 	}
-	demand := m.mu.demand
 	m.saveIfDue()
-	m.mu.Unlock()
-	return demand.wait(ctx)
+	return m.mu.demand
 }
 
 // threshold returns the unsaved bytes at which a save is due. Requires mu.
@@ -162,12 +168,20 @@ func (m *core) freezeState() (flush func() error, p progress, err error) {
 // dropCovered drops the records that the last save covers.
 func (m *core) dropCovered() error {
 	m.mu.Lock()
-	covered := m.mu.root.Covered
+	covered, awaitsHolds := m.mu.root.Covered, m.mu.awaitsHolds
 	m.mu.Unlock()
-	if first, _ := m.log.Bounds(); first > covered || m.adopts() {
+	if first, _ := m.log.Bounds(); first > covered || awaitsHolds || m.adopts() {
 		return nil
 	}
 	return m.checked(m.log.TruncateFront(covered + 1))
+}
+
+// beginDropping notes that the program has made its holds, and drops the records that Open has spared. Requires mu.
+func (m *core) beginDropping() {
+	if m.mu.awaitsHolds {
+		m.mu.awaitsHolds = false
+		m.spawn(func() { _ = m.dropCovered() }) // the next save tries again
+	}
 }
 
 // dropReleased drops the records and files that a hold or an archive has kept, if these have ended since. A set drops its
