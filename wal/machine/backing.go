@@ -69,6 +69,9 @@ func openBacking(name string, o Options) (backing, error) {
 		st, err := o.Set.Stream(name)
 		return stream{st, o.Set}, err
 	default:
+		if err := checkNotLost(o.Set, name); err != nil {
+			return nil, err
+		}
 		st, err := o.Set.OpenOrCreate(name, o.Log.FirstLSN)
 		return stream{st, o.Set}, err
 	}

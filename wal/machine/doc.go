@@ -32,6 +32,7 @@
 //	disk.go      the turn to save, and a full disk; reserve.go holds the space
 //	follow.go    a read-only machine
 //	backing.go   a log or a stream
+//	nameless.go  a stream that has lost its name
 //	watch.go     the hooks of package waltest
 //
 // Package internal/machinefmt documents the format.

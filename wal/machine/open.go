@@ -19,6 +19,7 @@ import (
 //
 // Open returns the whole state or an error. The errors are those of [wal.Open] and of Restore, and:
 //   - [wal.ErrCorrupt], [ErrGap]: a part of the snapshot or a later record is damaged or missing.
+//   - [ErrGap]: the set has no machine with that name, and one may have lost its name. See [streams.Set.Nameless].
 //   - [ErrApply]: Apply has panicked.
 //   - [ErrForeign]: the log is that of a Store, or of no machine.
 //   - [wal.ErrLocked]: the machine is open for writing.
@@ -142,6 +143,11 @@ func (m *Machine[S, R]) beginWriting() (err error) {
 	if m.adopts() {
 		return m.takeOver()
 	}
+	if m.hasLostRoot() { // only now is the state known to be whole
+		if _, err := m.log.setRoot(m.mu.root); err != nil {
+			return err
+		}
+	}
 
 	// A crash may have interrupted a save. If a step fails here, the next save repeats it.
 	m.dropSurplus()
@@ -181,6 +187,8 @@ func (m *core) readRoot(kind machinefmt.Kind) (root machinefmt.Root, err error) 
 		root = machinefmt.Root{Kind: kind, Covered: last}
 		_, err = m.log.setRoot(root)
 		return root, err
+	case m.hasLostRoot():
+		return machinefmt.Root{Kind: kind, Covered: m.opts.Log.FirstLSN - 1}, nil
 	case !machinefmt.IsRoot(meta):
 		return root, fmt.Errorf("%w: it has no machine. Choose another name, or see Options.Adopt", ErrForeign)
 	}
