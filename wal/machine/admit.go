@@ -37,7 +37,7 @@ func (m *core) admit(ctx context.Context, c *call) error {
 			return fmt.Errorf("%w: %s has %d, and its last save has failed: %v", ErrBehind, m.name, m.backlog(), m.mu.saveErr)
 		case m.mu.pauses > 0:
 			err = m.awaitChange(ctx)
-		case behind:
+		case behind && !m.disk.copying.Load():
 			m.saveIfDue()
 			err = m.awaitChange(ctx)
 		case m.isCovered(c):

@@ -33,6 +33,9 @@ type backing interface {
 	// setRoot sets the root and appends the records, as one batch. It returns their first LSN once that is durable.
 	setRoot(root machinefmt.Root, records ...[]byte) (wal.LSN, error)
 
+	// checkpoint copies the log that has the records to dir.
+	checkpoint(dir string) error
+
 	// files returns the log that has the records. It refuses changes.
 	files() *wal.Log
 }
@@ -109,6 +112,11 @@ func (l *ownLog) setRoot(root machinefmt.Root, records ...[]byte) (wal.LSN, erro
 	return l.AppendBatch(&b)
 }
 
+func (l *ownLog) checkpoint(dir string) error {
+	_, err := l.Checkpoint(dir)
+	return err
+}
+
 func (l *ownLog) files() *wal.Log {
 	return owner.Lend(l.Log, fmt.Errorf("machine: %w: append with Do, and truncate with Save", wal.ErrOwned))
 }
@@ -178,5 +186,7 @@ func (stream) Rotate() error { return nil }
 
 // Close leaves the set open.
 func (stream) Close() error { return nil }
+
+func (s stream) checkpoint(dir string) error { return s.set.Checkpoint(dir) }
 
 func (s stream) files() *wal.Log { return s.set.Log() }

@@ -20,10 +20,12 @@ import (
 // its share covers. When the disk is full, a relief pauses all machines, empties the reserve, and lets each one save.
 // Since they are paused, a failed save leaves its chunks at the end of the log, where they can be dropped.
 type disk struct {
-	set   *streams.Set    // nil: the log has one machine
-	names map[string]bool // of its machines, also while they open; under disks
+	set   *streams.Set     // nil: the log has one machine
+	names map[string]*core // its machines, also while they open; under disks
 
-	turn    fairLock      // held during a save
+	turn    fairLock      // held during a save, and by a checkpoint of stores
+	yield   chan error    // while a checkpoint copies a store, it gives the turn to a sender, and fails with that error
+	copying atomic.Bool   // a checkpoint has the turn, or waits for it
 	reliefs atomic.Uint64 // that have ended
 
 	mu      fairLock // held during a relief
@@ -46,13 +48,13 @@ func lockDisk(m *core) (*disk, error) {
 	set := m.opts.Set
 	d := disks.bySet[set]
 	if d == nil {
-		d = &disk{set: set, names: map[string]bool{}, turn: newFairLock(), mu: newFairLock(), shares: map[*core]int64{}}
+		d = &disk{set: set, names: map[string]*core{}, turn: newFairLock(), yield: make(chan error), mu: newFairLock(), shares: map[*core]int64{}}
 		d.reserve = newSaveRoom(m.log.files(), &m.opts)
 	}
-	if d.names[m.name] {
+	if d.names[m.name] != nil {
 		return nil, fmt.Errorf("%w: the stream has an open machine", wal.ErrLocked)
 	}
-	d.names[m.name] = true
+	d.names[m.name] = m
 	if set != nil {
 		disks.bySet[set] = d
 	}
@@ -203,7 +205,7 @@ func (d *disk) relieve() {
 }
 
 func (d *disk) saveAll(machines []*core) {
-	d.turn.Lock()
+	d.seizeTurn(fmt.Errorf("%w, and the machines had to save", wal.ErrNoSpace))
 	defer d.turn.Unlock()
 	for _, m := range machines {
 		m.dropSurplus()

@@ -30,6 +30,7 @@
 //	call.go      Do; admit.go bounds the log, and order.go applies in its order
 //	save.go      when and how to save; snapshot.go writes the chunks
 //	disk.go      the turn to save, and a full disk; reserve.go holds the space
+//	backup.go    Checkpoint
 //	follow.go    a read-only machine
 //	backing.go   a log or a stream
 //	nameless.go  a stream that has lost its name

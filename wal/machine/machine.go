@@ -39,6 +39,7 @@ type core struct {
 	disk     *disk                          // nil in a follower
 	freeze   func(lsn wal.LSN) func() error // begins a save; requires view
 	unfollow context.CancelFunc             // nil unless it is a follower
+	closing  chan struct{}                  // closed when Close begins
 	hooks    savewatch.Hooks                // nil except in a crash test
 
 	// view guards the state.
@@ -118,6 +119,7 @@ func (m *Machine[S, R]) Err() error {
 
 // Close waits for the calls and views that are under way, also for cancelled calls. It finishes a save that has begun or
 // is due, so that a program with short runs saves too. Then it closes the log. It closes neither a set nor a Store.
+// A [Machine.Checkpoint] that copies a store fails, and Close does not wait for that copy.
 //
 // The error is that of [wal.Log.Close]. Further calls return the same result.
 func (m *Machine[S, R]) Close() error { return m.close() }
@@ -131,6 +133,7 @@ func (m *core) shutDown() error {
 	}
 	m.mu.Lock()
 	m.mu.closed = true
+	close(m.closing)
 	m.notify()
 	m.revokeCredit()
 	for m.underWay() > 0 || m.mu.workers > 0 {

@@ -98,6 +98,7 @@ func checkStore(saved, first, last wal.LSN) error {
 func (m *Machine[S, R]) open(name string, opts *Options) (*Machine[S, R], error) {
 	m.name = name
 	m.close = sync.OnceValue(m.shutDown)
+	m.closing = make(chan struct{})
 	m.mu.confirmed = map[wal.LSN]*call{}
 	m.advanced.L = &m.mu
 	if err := m.begin(*cmp.Or(opts, &Options{})); err != nil {

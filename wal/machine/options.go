@@ -33,7 +33,7 @@ type Options struct {
 
 	// MaxUnsaved bounds the log if saves cannot keep up. While Stats.Unsaved is at least this many bytes, calls
 	// wait for a save, or return [ErrBehind] if the last one has failed. A save begins at half of it, at the
-	// latest. The default, 0, is no bound.
+	// latest. The default, 0, is no bound. Calls do not wait while a [Machine.Checkpoint] pauses the saves.
 	MaxUnsaved int64
 
 	// Reserve adds so many bytes to the disk space that the machine holds for its next save. It always holds

@@ -30,7 +30,8 @@ const (
 // need not call it: see Options.SaveAfter.
 //
 // If ctx ends first, Save returns its error, and the save goes on. The other errors are those of the State or Store, a
-// panic included, and those of the log. No error loses a record.
+// panic included, and those of the log. While a [Machine.Checkpoint] pauses the saves, the error is [wal.ErrNotReady].
+// No error loses a record.
 func (m *Machine[S, R]) Save(ctx context.Context) error {
 	if m.opts.Log.ReadOnly {
 		return wal.ErrReadOnly
@@ -39,6 +40,10 @@ func (m *Machine[S, R]) Save(ctx context.Context) error {
 	if err := cmp.Or(m.ended(), ctx.Err()); err != nil {
 		m.mu.Unlock()
 		return err
+	}
+	if m.disk.copying.Load() { // to wait would be a deadlock in the function that copies
+		m.mu.Unlock()
+		return errCopying
 	}
 	m.beginDropping()
 	demand := m.demandSave()
@@ -81,7 +86,11 @@ func (m *core) saveIfDue() {
 }
 
 func (m *core) saveInTurn() {
-	m.disk.turn.Lock()
+	select {
+	case m.disk.turn <- struct{}{}:
+	case <-m.closing:
+		m.disk.seizeTurn(m.closedInCopy())
+	}
 	m.mu.Lock()
 	demand := m.mu.demand
 	m.mu.demand = nil
