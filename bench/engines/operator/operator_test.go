@@ -1,0 +1,135 @@
+package operator
+
+import (
+	"flag"
+	"fmt"
+	"hash/crc32"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/kind"
+	"github.com/tidemark/tidemark/internal/scale"
+)
+
+var (
+	seed  = flag.Uint64("seed", 1, "chooses the sample of the damages")
+	only  = flag.String("damage", "", "try all damages whose names match this `regexp`, and no others")
+	trace = flag.Bool("trace", false, "print the output of each command, and that of each violation")
+)
+
+// minRemedies is the least number of remedies in a whole run. With fewer, the operator no longer understands walctl.
+const minRemedies = 1500
+
+var walctlPath, keyFile string
+
+func TestTheObedientOperator(t *testing.T) {
+	dir := t.TempDir()
+	walctlPath = filepath.Join(dir, "walctl")
+	built, err := exec.Command("go", "build", "-C", "../../..", "-buildvcs=false", "-o", walctlPath, "./cmd/walctl").CombinedOutput()
+	require.NoError(t, err, "%s", built)
+	keyFile = filepath.Join(dir, "keys")
+	require.NoError(t, os.WriteFile(keyFile, []byte(key), 0o600))
+
+	var rows, remedies atomic.Int64
+	t.Cleanup(func() {
+		t.Logf("%d remedies", remedies.Load())
+		if scale.Of(t) >= scale.CI && *only == "" && int(rows.Load()) == len(kind.All()) && remedies.Load() < minRemedies {
+			t.Errorf("the operator has run %d remedies, want at least %d", remedies.Load(), minRemedies)
+		}
+	})
+	for _, row := range kind.All() {
+		t.Run(row.ID, func(t *testing.T) {
+			t.Parallel()
+			rows.Add(1)
+			remedies.Add(int64(tryRow(t, row.ID)))
+		})
+	}
+}
+
+// tryRow tries the owners of one kind, and returns the number of remedies.
+func tryRow(t *testing.T, row string) (remedies int) {
+	require.True(t, slices.ContainsFunc(owners, func(o owner) bool { return o.row == row }), "add an owner of this kind to owners")
+	var incidents, succeeded int
+	var violations []violation
+	for _, o := range owners {
+		if o.row != row {
+			continue
+		}
+		for _, f := range fixturesOf(t, o) {
+			r := newRig(t, f.owner)
+			violations = append(violations, undamaged(r, f)...)
+			for _, i := range sample(t, f.incidents()) {
+				op := operator{rig: r, judge: &judge{incident: i, reader: r}, tried: map[string]bool{}}
+				op.obey(i.damaged)
+				if *trace {
+					t.Logf("%v: a plain start %v\n%v", i, op.plain, course{outputs: op.heard})
+				}
+				incidents++
+				remedies += op.remedies
+				succeeded += op.succeeded
+				violations = append(violations, op.violations...)
+			}
+		}
+	}
+	t.Logf("%s: %d damages, %d remedies, %d of them with exit code 0, %d violations", row, incidents, remedies, succeeded, len(violations))
+	report(t, violations)
+	return remedies
+}
+
+func undamaged(r *rig, f *fixture) (violations []violation) {
+	for _, dir := range []string{f.log, copyDir} {
+		if out := r.walctl(f.files, "verify", dir); out.exit != 0 {
+			violations = append(violations, violation{wholeIsSound, f.String(), "nothing is damaged", course{}.then(out)})
+		}
+	}
+	return violations
+}
+
+// sample returns the incidents that the flags choose.
+func sample(t *testing.T, all []incident) []incident {
+	if *only != "" {
+		chosen, err := regexp.Compile(*only)
+		require.NoError(t, err)
+		return slices.DeleteFunc(all, func(i incident) bool { return !chosen.MatchString(i.String()) })
+	}
+	n := scale.Pick(t, 3, 20, len(all), len(all))
+	if n >= len(all) {
+		return all
+	}
+	r := rand.New(rand.NewPCG(*seed, uint64(crc32.ChecksumIEEE([]byte(all[0].fixture.String())))))
+	r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	return all[:n]
+}
+
+// report fails the test once for each broken rule, with the names of the damages and the shortest transcript.
+func report(t *testing.T, violations []violation) {
+	byRule := map[rule][]violation{}
+	for _, v := range violations {
+		byRule[v.rule] = append(byRule[v.rule], v)
+	}
+	for _, r := range sortedKeys(byRule) {
+		group := byRule[r]
+		var names []string
+		for _, v := range group[:min(len(group), 12)] {
+			names = append(names, v.incident)
+		}
+		shown := []violation{slices.MinFunc(group, func(a, b violation) int { return len(a.course.outputs) - len(b.course.outputs) })}
+		if *trace {
+			shown = group
+		}
+		text := fmt.Sprintf("rule %s\n%d damages break it, such as %s\n", r, len(group), strings.Join(names, " "))
+		for _, v := range shown {
+			text += fmt.Sprintf("\n%s: %s\n%v", v.incident, v.what, v.course)
+		}
+		t.Error(text)
+	}
+}

@@ -1,0 +1,69 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// A rig runs walctl and an owner's program, each on a fresh copy of the files. It runs neither twice on equal files.
+type rig struct {
+	t     *testing.T
+	owner owner
+	dir   string
+
+	outputs map[string]output
+	states  map[string]state
+}
+
+// An output is that of one run of walctl.
+type output struct {
+	args  []string
+	text  string
+	exit  int  // -1: it has not ended by itself
+	files tree // afterwards
+}
+
+func (o output) String() string {
+	return fmt.Sprintf("$ walctl %s\n%s[exit code %d]\n", strings.Join(o.args, " "), o.text, o.exit)
+}
+
+func newRig(t *testing.T, o owner) *rig {
+	return &rig{t: t, owner: o, dir: scratch(t), outputs: map[string]output{}, states: map[string]state{}}
+}
+
+func (r *rig) walctl(files tree, args ...string) output {
+	id := fmt.Sprint(files.hash(), args)
+	if out, ok := r.outputs[id]; ok {
+		return out
+	}
+	files.write(r.t, r.dir)
+	ctx, cancel := context.WithTimeout(r.t.Context(), hang)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, walctlPath, args...)
+	if r.owner.encrypted && slices.Contains(takesKeys, args[0]) {
+		cmd.Args = slices.Insert(cmd.Args, 2, "-keys", keyFile)
+	}
+	cmd.Dir = r.dir
+	text, err := cmd.CombinedOutput()
+	require.NotNil(r.t, cmd.ProcessState, err)
+	r.outputs[id] = output{args, string(text), cmd.ProcessState.ExitCode(), readTree(r.t, r.dir, files)}
+	return r.outputs[id]
+}
+
+func (r *rig) open(files tree, s start) state {
+	files = files.data()
+	id := fmt.Sprint(files.hash(), s.consents)
+	if _, ok := r.states[id]; !ok {
+		files.write(r.t, r.dir)
+		s.dir = filepath.Join(r.dir, dataDir)
+		r.states[id] = r.owner.read(s)
+	}
+	return r.states[id]
+}
