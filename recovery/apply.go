@@ -15,10 +15,11 @@ import (
 type stepKind uint8
 
 const (
-	stepRewrite stepKind = iota // write the bytes of [from, to) again, then the zeros, and sync the file
-	stepClear                   // write only the zeros, and sync the file
-	stepRemove                  // remove the file
-	stepAside                   // rename the file, so that it is no segment any more
+	stepRewrite   stepKind = iota // write the bytes of [from, to) again, then the zeros, and sync the file
+	stepClear                     // write only the zeros, and sync the file
+	stepRemove                    // remove the file
+	stepAside                     // rename the file, so that it is no segment any more
+	stepDuplicate                 // keep the bytes of the file under a second name, which is no segment's
 	stepSyncDir
 )
 
@@ -26,6 +27,7 @@ const (
 type step struct {
 	kind     stepKind
 	name     string
+	as       string // the new name of a file that is set aside
 	from, to int64
 	zeros    int64           // bytes to clear from to on
 	header   *segment.Header // to write as the second copy, which [segment.Adopt] leaves unsynced; may be nil
@@ -41,7 +43,9 @@ func (s step) String() string {
 	case stepRemove:
 		return "remove " + s.name
 	case stepAside:
-		return "rename " + s.name + " to " + s.name + segment.QuarantinedExt
+		return "rename " + s.name + " to " + s.as
+	case stepDuplicate:
+		return "keep a copy of " + s.name + " as " + s.as
 	}
 	return "sync the directory"
 }
@@ -96,8 +100,8 @@ func (p *Plan) Rewrites() []Stretch {
 
 // Apply repairs the log, except for the steps of [Plan.Finish]. The caller holds the lock. Once
 // Apply has returned nil, every record of the log is durable, unless the kernel has dropped a page
-// meanwhile: see [Settle]. Apply may be interrupted at any call, and the next examination finds the
-// same log.
+// meanwhile: see [Settle]. For a checkpoint, see [Plan.Renew]. Apply may be interrupted at any call, and the
+// next examination finds the same log.
 func (p *Plan) Apply() error {
 	if p.refusal != nil {
 		return p.refusal
@@ -150,7 +154,9 @@ func (p *Plan) apply(s step) error {
 		}
 		return nil
 	case stepAside:
-		return p.cfg.FS.Rename(path, path+segment.QuarantinedExt)
+		return p.cfg.FS.RenameNew(path, filepath.Join(p.cfg.Dir, s.as))
+	case stepDuplicate:
+		return p.duplicate(s)
 	case stepSyncDir:
 		return p.cfg.FS.SyncDir(p.cfg.Dir)
 	}

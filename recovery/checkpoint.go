@@ -7,7 +7,7 @@ import "slices"
 // or rewritten.
 
 // judgeCheckpoint judges the segments of a checkpoint, newest first. live has the ids from the
-// oldest one on. The recovery removes those after the end.
+// oldest one on. The recovery removes those after the end, except for a [Surplus].
 func (p *Plan) judgeCheckpoint(live []uint64) error {
 	end := p.Front.End
 	p.Renew = true

@@ -128,7 +128,8 @@
 //
 // A checkpoint is a copy that the log made of itself. FRONT says where it ends, and all of it was
 // durable. So any damage to it is corruption, also at its end. The first recovery that may write
-// makes an ordinary log of it: it removes what follows the end, and begins a segment there.
+// makes an ordinary log of it: it begins a segment at the end. It removes the other segments only if
+// they are empty. Records and newer metas are a [Surplus], whose files get the suffix ".quarantined".
 //
 // A recovery may be interrupted at any call. The next one then finds the same log.
 //

@@ -89,7 +89,8 @@ type Plan struct {
 
 	// Renew says that the recovery cuts or rewrites the tail, or that the log is a checkpoint.
 	// Before the log is used, the caller must open the next segment, which ends the last one for
-	// good. For a checkpoint, the caller must then write FRONT without an end.
+	// good. For a checkpoint, the caller must first sync all files, since they may be fresh copies, and
+	// last write FRONT without an end.
 	Renew bool
 
 	// Proved is not 0 if the recovery only rewrites the tail. Then the caller may leave the next segment to
@@ -106,6 +107,9 @@ type Plan struct {
 	// JournalMark is the name of the file with [segment.JournalMarkPrefix], or "". With such a file, a
 	// journal may have newer records than the directory.
 	JournalMark string
+
+	// Surplus lists what the directory of a checkpoint has outside of it, oldest first. The recovery sets it aside.
+	Surplus []Surplus
 
 	cfg     Config
 	dir     *directory
@@ -223,7 +227,13 @@ func examineIn(cfg Config, d *directory, decide func(*Plan) error) (*Plan, error
 	if err := decide(p); err != nil {
 		return nil, err
 	}
+	if p.Front.Ended {
+		p.Report.Copy = true
+		p.keepSurplus()
+	}
 	p.removeAll(d.leftovers...)
+	d.nameAsides(p.removals)
+	d.nameAsides(p.quarantine)
 	p.conclude()
 	return p, nil
 }
@@ -294,7 +304,7 @@ func (p *Plan) reportSteps() {
 			r.Rewritten += s.to - s.from
 		case stepRemove:
 			r.Removed = append(r.Removed, s.name)
-		case stepAside:
+		case stepAside, stepDuplicate:
 			r.Quarantined = append(r.Quarantined, s.name)
 		}
 	}
@@ -355,11 +365,12 @@ func (p *Plan) checkClosed() {
 
 // directory is what the names in a log's directory say.
 type directory struct {
-	cfg       Config
-	front     bool
-	segments  []uint64 // ids, rising
-	leftovers []string // files that only an open log needs
-	strays    []string
+	cfg         Config
+	front       bool
+	segments    []uint64 // ids, rising
+	leftovers   []string // files that only an open log needs
+	strays      []string
+	quarantined []string
 
 	journalMark string // see Plan.JournalMark
 }
@@ -381,7 +392,9 @@ func list(cfg Config) (*directory, error) {
 			d.strays = append(d.strays, name)
 		case name == segment.FrontName:
 			d.front = true
-		case name == segment.LockName, name == segment.ReserveName, name == segment.LedgerName, ext == segment.QuarantinedExt:
+		case name == segment.LockName, name == segment.ReserveName, name == segment.LedgerName:
+		case ext == segment.QuarantinedExt:
+			d.quarantined = append(d.quarantined, name)
 		case ok:
 			d.segments = append(d.segments, id)
 		case ext == segment.Ext:

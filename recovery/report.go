@@ -40,6 +40,7 @@ type Report struct {
 	Last    LSN  // newest record
 	Durable LSN  // newest record that the files themselves prove durable
 	Closed  bool // the log was closed in order
+	Copy    bool // it was a backup, a checkpoint or a restored archive that no writer had opened
 
 	Tail     Tail
 	CutPath  string // the file in which the recovery ends the log; "" if it cuts nothing
@@ -55,7 +56,7 @@ type Report struct {
 	NewestMeta   []byte                  // PointInTime: the newest meta that verifies; the one in force may be older
 	FrontDamaged bool                    // one slot of FRONT does not verify; the other one does
 	Removed      []string                // names of files that are not part of the log any more
-	Quarantined  []string                // names of segments that a point-in-time recovery gave up and renamed
+	Quarantined  []string                // names of segments that were set aside: after damage, or as a [Surplus]
 	Strays       []string                // names of files that never were part of the log; they are left alone
 	Corruptions  []*segment.CorruptError // why the log is refused; PointInTime: why it ends there
 	Verified     bool                    // every segment was read in full

@@ -33,7 +33,7 @@
 //	                          items may come again
 //	*.tmp                     a file that is being made, or that waits to be reused;
 //	                          may be deleted when no writer runs
-//	*.quarantined             a segment that a point-in-time recovery gave up; never read
+//	*.quarantined             a segment that a recovery has set aside; never read
 //
 // A name that begins with a dot never belongs to the log. Readers refuse a log with any other
 // name in *.seg that is not the name of a segment.
@@ -331,8 +331,9 @@
 // If ENDED is set, the log is a checkpoint: a copy that no writer has opened yet. Its newest segment
 // is the one that end names. The log ends there at end length, and all bytes before that are
 // durable. The bytes after that mean nothing, even if they are a seal. Segments with a higher id are
-// leftovers. If end is 0, all segments are. A writer removes the leftovers, begins a segment that
-// follows the end, and syncs it. Then it writes FRONT without ENDED, and only then it appends.
+// leftovers. If end is 0, all segments are. A writer sets aside the leftovers that have records or a newer
+// meta, and may remove the others. It syncs all files, begins a segment that follows the end, and
+// syncs that. Then it writes FRONT without ENDED, and only then it appends.
 // Without ENDED the fields of the end are zero, and mean nothing.
 //
 // The id of a new segment is above newest, trimmed and all ids that are there.

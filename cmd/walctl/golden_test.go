@@ -55,8 +55,8 @@ func TestDumpOfAPart(t *testing.T) {
 	})
 }
 
-// TestCheckpoint shows a checkpoint that is sound, although its last segment has a seal and a later
-// one is there.
+// TestCheckpoint shows a checkpoint that is sound, although its last segment has a seal. A later segment
+// with a record makes it ambiguous, since no staged FRONT shows that a backup has put it there.
 func TestCheckpoint(t *testing.T) {
 	inFixedWorld(t, func(t *testing.T) {
 		fsys := memfs.NewMem()

@@ -120,7 +120,7 @@ func TestLossMustBeAccepted(t *testing.T) {
 		require.Equal(t, 0, r.exit, r.errors)
 		require.Contains(t, r.out, "the log has "+want)
 		require.Contains(t, contents(t, fsys, dir), want)
-		require.Contains(t, walctl(fsys, "", "verify", dir).out, "gave up these files, and the log does not read them: 0000000000000003.seg.quarantined")
+		require.Contains(t, walctl(fsys, "", "verify", dir).out, "set these files aside, and the log does not read them: 0000000000000003.seg.quarantined")
 	}
 	require.Contains(t, walctl(threeSegments(t), "", "repair", "-accept-loss", "3-6", "-reuse-lsns", dir).errors, "nothing to give up")
 }

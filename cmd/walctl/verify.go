@@ -25,7 +25,8 @@ The first line is the verdict. It decides the exit code:
                 acknowledged record is lost
   ambiguous  4  a crash interrupted a write, or the newest records are damaged. The
                 files do not say which. The next Open cuts off the end, unless a
-                flipped bit explains it
+                flipped bit explains it. Or FRONT is that of a backup, and the
+                segments have newer records, which the next Open sets aside
   corrupt    2  durable records are damaged or missing, or files are in disorder
   unknown    1  a file cannot be read
 

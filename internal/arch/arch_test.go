@@ -49,7 +49,7 @@ var diagram = []row{
 		"recovery segment wal wal/streams"},
 	{"cmd/walctl/internal/verify", "cmd/walctl/internal/content cmd/walctl/internal/logdir cmd/walctl/internal/progress " +
 		"cmd/walctl/internal/words internal/archivefile internal/codec internal/human internal/kind internal/machinefmt " +
-		"internal/raftfile recovery segment wal wal/streams"},
+		"internal/raftfile internal/vfs recovery segment wal wal/streams"},
 	{"cmd/walctl/internal/content", "cmd/walctl/internal/keyring cmd/walctl/internal/logdir cmd/walctl/internal/words " +
 		"internal/codec internal/kind internal/machinefmt internal/queuefmt internal/raftfile internal/streamop internal/vfs " +
 		"recovery segment wal wal/queue wal/streams"},

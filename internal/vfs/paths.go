@@ -18,6 +18,18 @@ func (osFS) hasFile(name string) bool {
 
 func (w *wrapFS) hasFile(name string) bool { return w.base.hasFile(name) }
 
+// IsRegular is [HasFile], but false for a pipe, a socket or a device. To open one of these may wait for ever.
+func IsRegular(fsys FS, name string) bool { return fsys.hasFile(name) && !fsys.isSpecial(name) }
+
+func (Sealed) isSpecial(string) bool { return false }
+
+func (osFS) isSpecial(name string) bool {
+	info, err := os.Stat(name)
+	return err == nil && !info.Mode().IsRegular()
+}
+
+func (w *wrapFS) isSpecial(name string) bool { return w.base.isSpecial(name) }
+
 // RealPath returns a result of [FS.Abs] without symbolic links. An end that does not exist stays as it is.
 func RealPath(fsys FS, path string) string { return fsys.realPath(path) }
 

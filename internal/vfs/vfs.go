@@ -118,8 +118,9 @@ type private interface {
 	// space implements [SpaceOf].
 	space(dir string) (Space, error)
 
-	// These implement [HasFile], [RealPath] and [KnowsJournals].
+	// These implement [HasFile], [IsRegular], [RealPath] and [KnowsJournals].
 	hasFile(name string) bool
+	isSpecial(name string) bool
 	realPath(path string) string
 	knowsJournals() bool
 

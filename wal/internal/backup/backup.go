@@ -11,7 +11,8 @@
 //	sweep    once FRONT is durable, the files that it does not need are removed
 //
 // FRONT says where a checkpoint begins and ends. So a new segment does no harm before FRONT counts
-// it. A segment that replaces a file has all that the earlier checkpoint needs of that file.
+// it. A segment that replaces a file has all that the earlier checkpoint needs of that file. Until FRONT counts
+// the new records, the staged FRONT shows "walctl verify" where they come from.
 package backup
 
 import (
@@ -174,6 +175,9 @@ func (t *target) commit(front segment.Front) error {
 	if err := segment.CreateFront(t.lock, t.dir, t.temp(segment.FrontName), front); err != nil {
 		return err
 	}
+	if t.old.Ended { // after an error it explains the records that the target has gained
+		delete(t.staged, segment.FrontName)
+	}
 	if err := t.name(names...); err != nil {
 		for _, name := range names {
 			if !slices.Contains(t.had, name) {
@@ -224,7 +228,7 @@ func (t *target) drop(name string) {
 func (t *target) removeTemp(name string) bool {
 	base, isTemp := strings.CutSuffix(name, segment.TempExt)
 	_, isSegment := segment.ParseName(base + segment.Ext)
-	isFront := strings.TrimSuffix(base, segment.TempExt) == segment.FrontName
+	isFront := base == segment.FrontName+segment.TempExt // the staged FRONT itself stays until commit replaces it
 	isTemp = isTemp && (isSegment || isFront || t.src.Sidecar.Is != nil && t.src.Sidecar.Is(base))
 	if isTemp {
 		t.remove(t.path(name))

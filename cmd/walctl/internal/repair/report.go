@@ -25,6 +25,8 @@ func (r *repairer) report(ctx context.Context, repairs int) (Result, error) {
 		return r.reportLoss()
 	case ownerErr != nil:
 		result = Result{Summary: ownerErr.Error(), Advice: []string{kind.OfPlan(plan).Restore + "."}}
+	case verify.HidesRecords(r.cfg, plan):
+		return Result{Summary: verify.SurplusSummary(plan), Advice: verify.SurplusAdvice(r.log.Path)}, nil
 	case plan.Report.Tail == recovery.TailAmbiguous:
 		result.Summary = "nothing is left to repair here; the next Open will cut off the end, " +
 			"which is an interrupted write or damaged records"

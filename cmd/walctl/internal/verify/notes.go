@@ -12,7 +12,6 @@ import (
 	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/raftfile"
 	"github.com/tidemark/tidemark/recovery"
-	"github.com/tidemark/tidemark/segment"
 )
 
 // Notes are sentences for the operator.
@@ -44,15 +43,8 @@ func (v *Result) noteOthers(n *Notes) error {
 	if err != nil {
 		return err
 	}
-	var old []string
-	for _, name := range names {
-		if filepath.Ext(name) == segment.QuarantinedExt {
-			old = append(old, name)
-		}
-	}
-	if len(old) > 0 {
-		n.addf("A point-in-time recovery gave up these files, and the log does not read them: %s", strings.Join(old, " "))
-	}
+	noteAside(n, names)
+	v.noteSurplus(n)
 	if v.Plan == nil {
 		return nil
 	}

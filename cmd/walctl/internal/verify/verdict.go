@@ -47,6 +47,8 @@ func (v *Result) Verdict() (verdict Verdict, why string) {
 		return Corrupt, v.OwnerErr.Error()
 	case v.snapshot != nil:
 		return Corrupt, v.snapshot.Reason
+	case v.hidesRecords:
+		return Ambiguous, SurplusSummary(v.Plan)
 	case r.Tail == recovery.TailAmbiguous:
 		return Ambiguous, "the log ends in an interrupted write, or in records that were durable and are damaged"
 	case r.Tail == recovery.TailTorn:

@@ -39,6 +39,8 @@ type Result struct {
 	halfCopy  bool                   // a segment ends in zeros where it had synced records
 	snapshot  *content.SnapshotError // nil: the meta names no snapshot file, or a sound one
 	unchecked error                  // why the streams of a set were not checked; nil: they were, or it is no set
+
+	hidesRecords bool // see [HidesRecords]
 }
 
 // Run verifies the log. Damage, and a file that cannot be read, are in the result.
@@ -68,6 +70,7 @@ func (v *Result) examine(ctx context.Context, visit func(recovery.Piece)) error 
 		return v.log.NoLog()
 	default:
 		v.Plan = plan
+		v.hidesRecords = HidesRecords(v.cfg, plan)
 	}
 	v.Repairs, err = FindRepairsLive(v.cfg, 0)
 	if err != nil {

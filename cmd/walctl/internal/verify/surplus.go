@@ -1,0 +1,116 @@
+package verify
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/segment"
+)
+
+// This file is about the records that a backup's directory has outside of the backup, and that Open sets aside.
+
+// HidesRecords reports whether FRONT is that of a backup, and may hide the only copy of newer records.
+// The records that a backup has dropped at its front, or that an interrupted one has added, do not count.
+func HidesRecords(cfg recovery.Config, plan *recovery.Plan) bool {
+	newer := newerSurplus(plan)
+	if len(newer) == 0 {
+		return false
+	}
+	next := stagedFront(cfg)
+	if !next.Ended || next.Log != plan.Front.Log {
+		return true
+	}
+	last := segment.Name(next.End.ID)
+	return slices.ContainsFunc(newer, func(s recovery.Surplus) bool {
+		return isUnreadable(s) || s.Name > last || s.Name == last && s.Last > next.End.Last
+	})
+}
+
+// newerSurplus returns the surplus that is not known to be older than the end of the backup.
+func newerSurplus(plan *recovery.Plan) []recovery.Surplus {
+	return slices.DeleteFunc(slices.Clone(plan.Surplus), func(s recovery.Surplus) bool {
+		return s.Name < segment.Name(plan.Front.End.ID) && !isUnreadable(s)
+	})
+}
+
+func isUnreadable(s recovery.Surplus) bool { return s.First == 0 && !s.Meta }
+
+// stagedFront returns the FRONT that a backup makes durable before it adds segments. It is zero if there is none.
+func stagedFront(cfg recovery.Config) (front segment.Front) {
+	path := filepath.Join(cfg.Dir, segment.FrontName+segment.TempExt)
+	file, err := cfg.FS.Open(path, vfs.ReadOnly)
+	if err != nil {
+		return front
+	}
+	defer file.Close() // it was only read
+	front, _, _ = segment.ReadFront(file, path)
+	return front
+}
+
+// SurplusSummary says in a sentence what [HidesRecords] has found.
+func SurplusSummary(plan *recovery.Plan) string {
+	return fmt.Sprintf("FRONT is that of a backup, and ends the log at LSN %d, but the directory also has %s",
+		plan.Report.Last, describe(newerSurplus(plan)))
+}
+
+// SurplusAdvice says what to do if [HidesRecords] is true.
+func SurplusAdvice(dir string) (n Notes) {
+	front := filepath.Join(dir, segment.FrontName)
+	n.addf("If files of a backup were copied into a log, do not start the program. To keep the newer records: mv %s %s && walctl repair %s",
+		words.Quoted(front), words.Quoted(front+".backup"), words.Quoted(dir))
+	n.addf("If this is a copy of a backup, its FRONT may be out of date: copy the backup again.")
+	return n
+}
+
+// noteSurplus names the records that Open would set aside.
+func (v *Result) noteSurplus(n *Notes) {
+	if v.Plan == nil {
+		return
+	}
+	for _, s := range v.Plan.Surplus {
+		n.addf("Not part of the log: %s in %s. Open keeps such a file as *%s.", describe([]recovery.Surplus{s}), s.Name, segment.QuarantinedExt)
+	}
+	switch {
+	case v.hidesRecords:
+		*n = append(*n, SurplusAdvice(v.cfg.Dir)...)
+	case len(v.Plan.Surplus) > 0:
+		n.addf("A backup to this directory runs, or was interrupted. The next one completes it.")
+	}
+}
+
+// noteAside names the files that a recovery has set aside.
+func noteAside(n *Notes, names []string) {
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return filepath.Ext(name) != segment.QuarantinedExt })
+	if len(names) == 0 {
+		return
+	}
+	n.addf("A recovery has set these files aside, and the log does not read them: %s", strings.Join(names, " "))
+	n.addf("To save their records, copy them to a new directory without the suffix %s, and use \"walctl recover\" there.", segment.QuarantinedExt)
+}
+
+// describe says what the files have.
+func describe(list []recovery.Surplus) string {
+	var all recovery.Surplus
+	for _, s := range list {
+		all.First = cmp.Or(min(all.First, s.First), all.First, s.First)
+		all.Last = max(all.Last, s.Last)
+		all.Meta = all.Meta || s.Meta
+	}
+	var parts []string
+	if all.First != 0 {
+		parts = append(parts, words.Span(all.First, all.Last))
+	}
+	if all.Meta {
+		parts = append(parts, "a newer meta")
+	}
+	if slices.ContainsFunc(list, isUnreadable) {
+		parts = append(parts, "data that is damaged or of another log")
+	}
+	return strings.Join(parts, " and ")
+}

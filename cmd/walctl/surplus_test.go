@@ -1,0 +1,112 @@
+package main
+
+import (
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// withFrontOfABackup returns a log with the records 1 to 5, and the FRONT of a backup that ends within its first segment.
+func withFrontOfABackup(t *testing.T) *memfs.Mem {
+	fsys := memfs.NewMem()
+	l := open(t, fsys)
+	appendAll(t, l, "one", "two")
+	require.Zero(t, walctl(fsys, "", "backup", dir, "backup").exit)
+	appendAll(t, l, "three")
+	require.NoError(t, l.Rotate())
+	appendAll(t, l, "four", "five")
+	var b wal.Batch
+	b.SetMeta([]byte("newer"))
+	must(l.AppendBatch(&b))
+	require.NoError(t, l.Close())
+	write(t, fsys, "log/FRONT", read(t, fsys, "backup/FRONT"))
+	return fsys
+}
+
+func TestVerifyNamesTheRecordsThatAFrontHidesAndTheWayBack(t *testing.T) {
+	fsys := withFrontOfABackup(t)
+	r := walctl(fsys, "", "verify", dir)
+	require.Equal(t, exitAmbiguous, r.exit, "verify does not warn")
+	require.Contains(t, r.out, "ends the log at LSN 2, but the directory also has records 3 to 5 and a newer meta\n")
+	const advice = "mv log/FRONT log/FRONT.backup && walctl repair log\n"
+	require.Contains(t, r.out, advice)
+	r = walctl(fsys, "", "repair", dir)
+	require.NotZero(t, r.exit)
+	require.Contains(t, r.out, advice)
+
+	require.NoError(t, fsys.Rename("log/FRONT", "log/FRONT.backup"))
+	require.Zero(t, walctl(fsys, "", "repair", dir).exit)
+	require.Zero(t, walctl(fsys, "", "verify", "-expect", "5", dir).exit)
+	l := open(t, fsys)
+	defer l.Close()
+	require.Equal(t, "newer", string(l.Meta()))
+}
+
+func TestVerifyNamesTheFilesThatWereSetAsideAndTheWayBack(t *testing.T) {
+	fsys := withFrontOfABackup(t)
+	require.NoError(t, open(t, fsys).Close())
+	r := walctl(fsys, "", "verify", dir)
+	require.Zero(t, r.exit)
+	require.Contains(t, r.out, ": 0000000000000001.seg.quarantined 0000000000000002.seg.quarantined\n")
+
+	require.NoError(t, fsys.Mkdir("aside"))
+	for _, name := range must(fsys.List(dir)) {
+		if bare, ok := strings.CutSuffix(name, segment.QuarantinedExt); ok {
+			write(t, fsys, filepath.Join("aside", bare), read(t, fsys, filepath.Join(dir, name)))
+		}
+	}
+	walctl(fsys, "", "recover", "aside", "saved.wal")
+	require.Contains(t, walctl(fsys, "", "import", "saved.wal", "new").out, "records 1 to 5")
+}
+
+func TestInterruptedBackupStaysSound(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		mem := memfs.NewMem()
+		l := open(t, mem)
+		appendAll(t, l, "one", "two")
+		require.NoError(t, l.Rotate())
+		appendAll(t, l, "three")
+		require.Zero(t, walctl(mem, "", "backup", dir, "backup").exit)
+		appendAll(t, l, "four")
+		require.NoError(t, l.Rotate())
+		appendAll(t, l, "five")
+		require.NoError(t, l.TruncateFront(3))
+		require.NoError(t, l.Close())
+		surplus := 0
+		isSound := func(fsys vfs.FS) {
+			r := walctl(fsys, "", "verify", "backup")
+			require.Zero(t, r.exit, r.out)
+			surplus += strings.Count(r.out, "was interrupted")
+		}
+		backUp := func(fsys vfs.FS) { walctl(fsys, "", "backup", dir, "backup") }
+
+		for i, state := range statesOf(memfs.NewCrashFrom(mem.Clone(), 512), backUp) {
+			state.Each(4, uint64(i), func(picks []int) bool {
+				isSound(state.Image(picks))
+				return true
+			})
+		}
+		require.NotZero(t, surplus)
+
+		failing := func(fsys vfs.FS, op vfs.Op, name string) vfs.FS {
+			return vfs.Wrap(fsys, func(c vfs.Call, do func(int) (int, error)) (int, error) {
+				if c.Op == op && filepath.Base(c.Name) == name {
+					return 0, syscall.EIO
+				}
+				return do(int(c.Size))
+			})
+		}
+		backUp(failing(mem, vfs.Rename, "0000000000000003.tmp"))
+		isSound(mem)
+		backUp(failing(mem, vfs.Create, "0000000000000003.tmp"))
+		isSound(mem)
+	})
+}

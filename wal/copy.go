@@ -1,0 +1,68 @@
+package wal
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path/filepath"
+	"runtime"
+	"slices"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
+)
+
+// This file makes a restored copy durable. FRONT says that all of a checkpoint was synced, but that holds only for
+// the files that Checkpoint wrote. cp, tar and rsync sync nothing.
+
+// syncCopy syncs each file in dir, and the names that lead to them. That includes the files of the log's owner, such as
+// a snapshot. fsys is the file system of the options. It must succeed before FRONT stops ending the log, since no
+// later Open does it again.
+func syncCopy(fsys FS, lock vfs.LockedDir, dir string) error {
+	names, err := lock.List(dir)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if err := syncCopied(lock, filepath.Join(dir, name)); err != nil {
+			return err
+		}
+	}
+	if err := lock.SyncDir(dir); err != nil {
+		return err
+	}
+	if journaled, ok := fsys.(interface{ Base() vfs.FS }); ok { // it would stop at the journal's root, which may be a copy too
+		fsys = journaled.Base()
+	}
+	for _, path := range slices.Compact([]string{dir, vfs.RealPath(fsys, dir)}) {
+		if err := syncParents(fsys, path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// syncCopied syncs the file at path. It skips what is no regular file, and another user's file that is no segment.
+func syncCopied(fsys FS, path string) error {
+	if filepath.Base(path) == segment.LockName || !vfs.IsRegular(fsys, path) {
+		return nil
+	}
+	mode := vfs.ReadOnly // an overlay file system would copy a file that is opened for writing
+	if runtime.GOOS == "windows" {
+		mode = vfs.ReadWrite
+	}
+	file, err := fsys.Open(path, mode)
+	if filepath.Ext(path) != segment.Ext && (errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer file.Close() // nothing was written to it
+	if err := file.Sync(); err != nil {
+		file.Forget(0, math.MaxInt64) // the next sync may succeed and write nothing, so let reads show what the disk has
+		return fmt.Errorf("the restored copy is not durable: remove it, and restore it again: %w", err)
+	}
+	return nil
+}
