@@ -74,6 +74,7 @@ var errChanged = errors.New("stop the program that writes the old log, and impor
 //   - [fs.ErrNotExist]: from has no log.
 //   - [fs.ErrExist]: to has a log with other entries, or the log of another program.
 //   - The error of ctx, of Tidemark, or of the file system, or one that says that the logs differ.
+//   - One that says that from has a second log, and what to move away.
 func Import(ctx context.Context, from, to string, opts *ImportOptions) (Imported, error) {
 	found, err := importFrom(ctx, files.OS(), from, to, *cmp.Or(opts, &ImportOptions{}))
 	if err != nil {
@@ -96,6 +97,9 @@ func importFrom(ctx context.Context, on files.FS, from, to string, opts ImportOp
 	}
 	if hasSegments(on, to) {
 		return Imported{}, fmt.Errorf("%s has files of tidwall/wal, want a new directory: %w", to, fs.ErrExist)
+	}
+	if err := cmp.Or(checkOneLog(on, from), checkNotNested(on, from, to)); err != nil {
+		return Imported{}, err
 	}
 	o, err := (&Options{NoSync: true, DirPerms: dir.Mode().Perm() | 0o700, FilePerms: list[0].perm, Log: opts.Log}).withDefaults()
 	if err != nil {

@@ -21,7 +21,8 @@ const (
 // After a crash it cuts off the write that was interrupted. A nil opts means [DefaultOptions].
 //
 // The errors are [ErrEmptyLog], [ErrNotImported], [ErrForeign], one that names an invalid option,
-// and those of [tidemark.Open], such as [tidemark.ErrLocked].
+// and those of [tidemark.Open], such as [tidemark.ErrLocked]. If tidwall/wal has begun a second log
+// in the directory, the error names the files to move away.
 //
 // If durable data is damaged, the error is [tidemark.ErrCorrupt], and never [ErrCorrupt]. Programs
 // for tidwall/wal take that one for an interrupted write, and cut the newest file.
@@ -34,6 +35,9 @@ func Open(path string, opts *Options) (*Log, error) {
 		return nil, err
 	}
 	if o.Log.FS == nil && hasSegments(files.OS(), path) {
+		if err := checkOneLog(files.OS(), path); err != nil {
+			return nil, fmt.Errorf("tidwall: %w", err)
+		}
 		return nil, fmt.Errorf("%w: %s has files of github.com/tidwall/wal: rename it to OLD, and run `tidwall-import OLD %[2]q`, "+
 			"or call Import of github.com/tidemark/tidemark/adapter/tidwall", ErrNotImported, path)
 	}
