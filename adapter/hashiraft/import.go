@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,7 +15,8 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// Source is the store that [Import] copies. If a node has two stores, embed both in a struct.
+// Source is the store that [Import] copies. If a node has two stores, embed both in a struct. If
+// that node has a snapshot, Import cannot tell its StableStore from a whole store without entries.
 type Source interface {
 	raft.LogStore
 	raft.StableStore
@@ -25,9 +27,15 @@ type ImportOptions struct {
 	// Log has the options of the new log, as in [Options].
 	Log wal.Options
 
-	// Snapshots is the snapshot store of the node. Import needs it only if the source has a gap
-	// between its entries. It refuses a gap that no snapshot covers, with [ErrIndex].
+	// Snapshots is the snapshot store of the node. Import refuses a source whose term is below
+	// that of the newest snapshot. It refuses a gap between the entries that no snapshot covers, with
+	// [ErrIndex].
 	Snapshots raft.SnapshotStore
+
+	// AcceptNoEntries says that the node really has no entries, for example because it has only
+	// voted so far. Without it, Import refuses a source that has a term, no entries and no snapshot.
+	// The StableStore of a node with two stores looks like that.
+	AcceptNoEntries bool
 
 	// Keys and Uint64Keys are the keys that the application has stored with Set and with SetUint64.
 	// A StableStore cannot list them. Import always copies the term and the vote.
@@ -98,10 +106,10 @@ func (m importer) run() (result Imported, err error) {
 	if exists {
 		return result, m.checkCopy(meta, entries)
 	}
+	if err := m.checkWhole(meta, entries); err != nil {
+		return result, err
+	}
 	if !entries.isEmpty() {
-		if err := m.checkTerm(meta, result.Last); err != nil {
-			return result, err
-		}
 		if err := m.copy(entries); err != nil {
 			return result, err
 		}
@@ -186,13 +194,40 @@ func (m importer) checkCovered(index uint64) error {
 	return err
 }
 
-// checkTerm notices a source that was only the LogStore of its node.
-func (m importer) checkTerm(meta []byte, last uint64) error {
-	e, err := m.read(last)
-	if _, term, _ := cutKey(meta, []byte(termKey)); err == nil && bytes.Compare(term, uint64Bytes(e.Term)) < 0 {
-		err = fmt.Errorf("entry %d has term %d, but the CurrentTerm of the source is lower: does the node keep its vote in another store?", last, e.Term)
+const twoStoresAdvice = "If the node has two stores, call hashiraft.Import with both in one struct"
+
+// checkWhole notices a source that was only the LogStore or only the StableStore of its node.
+func (m importer) checkWhole(meta []byte, entries span) error {
+	snapshots, err := m.dst.listSnapshots()
+	if err != nil {
+		return err
 	}
-	return err
+	var term uint64
+	if _, value, _ := cutKey(meta, []byte(termKey)); value != nil {
+		term = binary.BigEndian.Uint64(value)
+	}
+	if !entries.isEmpty() {
+		e, err := m.read(entries.last)
+		if err != nil {
+			return err
+		}
+		if term < e.Term {
+			return errLowTerm(term, fmt.Sprint("entry ", e.Index), e.Term)
+		}
+	}
+	switch {
+	case len(snapshots) > 0 && term < snapshots[0].Term:
+		return errLowTerm(term, "snapshot "+snapshots[0].ID, snapshots[0].Term)
+	case len(snapshots) == 0 && entries.isEmpty() && term > 0 && !m.opts.AcceptNoEntries:
+		return fmt.Errorf("the source has term %d, but no entries and no known snapshot: does the node keep its entries in another store? %s. "+
+			"If it has no entries, set ImportOptions.AcceptNoEntries, or pass -accept-no-entries to hashiraft-migrate", term, twoStoresAdvice)
+	}
+	return nil
+}
+
+func errLowTerm(term uint64, proof string, want uint64) error {
+	return fmt.Errorf("%s has term %d, but the CurrentTerm of the source is %d: does the node keep its vote in another store? %s",
+		proof, want, term, twoStoresAdvice)
 }
 
 // importBatch is about the size of one StoreLogs of an import, in bytes.

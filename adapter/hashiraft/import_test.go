@@ -63,6 +63,32 @@ func TestImportRefusesEntriesWithoutTheirTerm(t *testing.T) {
 	require.ErrorContains(t, second(Import(t.Context(), t.TempDir(), src, nil)), "vote in another store")
 }
 
+func TestImportRefusesATermBelowTheSnapshots(t *testing.T) {
+	for term, isWhole := range map[uint64]bool{7: true, 8: false} {
+		snapshots := raft.NewInmemSnapshotStore()
+		must(snapshots.Create(1, 9, term, raft.Configuration{}, 0, nil))
+		opts := &ImportOptions{Snapshots: snapshots, AcceptNoEntries: true}
+		require.Equal(t, isWhole, second(Import(t.Context(), t.TempDir(), source(t, 1, 9), opts)) == nil)
+		require.ErrorContains(t, second(Import(t.Context(), t.TempDir(), newModel(), opts)), "vote in another store")
+	}
+}
+
+func TestSourceWithoutEntriesNeedsASnapshotOrConsent(t *testing.T) {
+	src, snapshots := newModel(), raft.NewInmemSnapshotStore()
+	require.NoError(t, src.SetUint64(keyTerm, 7))
+	must(snapshots.Create(1, 9, 7, raft.Configuration{}, 0, nil))
+	for _, opts := range []*ImportOptions{{AcceptNoEntries: true}, {Snapshots: snapshots}} {
+		dir := t.TempDir()
+		require.ErrorContains(t, second(Import(t.Context(), dir, src, nil)), "AcceptNoEntries")
+		require.ErrorIs(t, second(Open(dir, nil, nil)), ErrIncomplete)
+
+		must(Import(t.Context(), dir, src, opts))
+		s := must(Open(dir, opts.Snapshots, nil))
+		require.EqualValues(t, 7, must(s.GetUint64(keyTerm)))
+		require.NoError(t, s.Close())
+	}
+}
+
 func TestNodeWithASnapshotMustImportBeforeItStarts(t *testing.T) {
 	dir, snapshots := t.TempDir(), raft.NewInmemSnapshotStore()
 	must(snapshots.Create(1, 5, 1, raft.Configuration{}, 0, nil))

@@ -23,6 +23,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/tidemark/tidemark/adapter/hashiraft"
+	"github.com/tidemark/tidemark/adapter/hashiraft/migrate/internal/snapfiles"
 )
 
 // The errors of [From]. Test them with errors.Is.
@@ -40,16 +41,27 @@ var (
 // directory of raft-wal. From finds the keys of the application by itself. opts may be nil.
 // [hashiraft.Import] says what is durable, and has the other errors.
 //
+// Without Snapshots in the options, From looks for the directory "snapshots" beside old. If old has
+// no entries and another store lies beside it, the node may have both. From then needs AcceptNoEntries.
+//
 // From only reads the file of raft-boltdb. It opens raft-wal as a node does, and raft-wal may then
 // repair its files after a crash. It fails if the node gave raft-wal a codec of its own.
 func From(ctx context.Context, old, dir string, opts *hashiraft.ImportOptions) (hashiraft.Imported, error) {
 	o := *cmp.Or(opts, &hashiraft.ImportOptions{})
 	o.Keys = slices.Clone(o.Keys)
+	if o.Snapshots == nil {
+		o.Snapshots = snapfiles.In(filepath.Join(old, ".."))
+	}
 	src, err := open(old, &o)
 	if err != nil {
 		return hashiraft.Imported{}, fmt.Errorf("migrate: open %s: %w", old, err)
 	}
 	defer src.Close()
+	if !o.AcceptNoEntries {
+		if err := checkAlone(old, src); err != nil {
+			return hashiraft.Imported{}, fmt.Errorf("migrate: %s: %w", old, err)
+		}
+	}
 	return hashiraft.Import(ctx, dir, src, &o)
 }
 
@@ -57,6 +69,9 @@ type store interface {
 	hashiraft.Source
 	io.Closer
 }
+
+// boltKeys is the bucket in which raft-boltdb has the keys of its StableStore.
+const boltKeys = "conf"
 
 var readOnly = &bbolt.Options{ReadOnly: true, Timeout: 200 * time.Millisecond}
 
@@ -67,7 +82,7 @@ func open(path string, o *hashiraft.ImportOptions) (store, error) {
 		return nil, err
 	}
 	if !info.IsDir() {
-		if err := eachKey(path, "conf", func(key, _ []byte) error {
+		if err := eachKey(path, boltKeys, func(key, _ []byte) error {
 			o.Keys = append(o.Keys, string(key))
 			return nil
 		}); err != nil {
@@ -76,6 +91,9 @@ func open(path string, o *hashiraft.ImportOptions) (store, error) {
 		return raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: readOnly})
 	}
 
+	if err := checkOneStore(path); err != nil {
+		return nil, err
+	}
 	known := slices.Concat([]string{"CurrentTerm", "LastVoteTerm", "LastVoteCand"}, o.Keys, o.Uint64Keys)
 	if err := eachKey(filepath.Join(path, metadb.FileName), metadb.StableBucket, func(key, value []byte) error {
 		if len(value) == 8 && !slices.Contains(known, string(key)) {

@@ -3,19 +3,16 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/tidemark/tidemark/adapter/hashiraft"
 	"github.com/tidemark/tidemark/adapter/hashiraft/migrate"
+	"github.com/tidemark/tidemark/adapter/hashiraft/migrate/internal/snapfiles"
 )
 
 const usage = `usage: hashiraft-migrate [flags] OLD NEW
@@ -40,6 +37,7 @@ func run(args []string, stdout, stderr io.Writer) (exit int) {
 	flags.SetOutput(stderr)
 	flags.Usage = func() { fmt.Fprint(stderr, usage); flags.PrintDefaults() }
 	base := flags.String("base", "", "the `directory` that has the node's directory \"snapshots\"; the default is the one that has OLD")
+	flags.BoolVar(&opts.AcceptNoEntries, "accept-no-entries", false, "the node has no entries, and no second store")
 	flags.Func("uint64", "a `key` in raft-wal that the application sets with SetUint64; may be repeated", appendTo(&opts.Uint64Keys))
 	flags.Func("bytes", "a `key` in raft-wal with 8 bytes that the application sets with Set; may be repeated", appendTo(&opts.Keys))
 	switch err := flags.Parse(args); {
@@ -53,10 +51,15 @@ func run(args []string, stdout, stderr io.Writer) (exit int) {
 	}
 
 	old, dir := flags.Arg(0), flags.Arg(1)
-	opts.Snapshots = snapshotFiles{base: cmp.Or(*base, filepath.Join(old, ".."))}
+	if *base != "" {
+		opts.Snapshots = snapfiles.In(*base)
+	}
 	got, err := migrate.From(context.Background(), old, dir, &opts)
 	if errors.Is(err, migrate.ErrAmbiguous) {
 		err = fmt.Errorf("%w; name it with -uint64 or -bytes", err)
+	}
+	if errors.Is(err, hashiraft.ErrIndex) {
+		err = fmt.Errorf("%w; if the node's snapshots are elsewhere, set -base", err)
 	}
 	if err != nil {
 		fmt.Fprintln(stderr, err)
@@ -75,22 +78,4 @@ func run(args []string, stdout, stderr io.Writer) (exit int) {
 
 func appendTo(list *[]string) func(string) error {
 	return func(s string) error { *list = append(*list, s); return nil }
-}
-
-// snapshotFiles opens raft's snapshot store only if the import meets a gap. Raft writes to the
-// directory when it opens the store.
-type snapshotFiles struct {
-	raft.SnapshotStore
-	base string
-}
-
-func (s snapshotFiles) List() ([]*raft.SnapshotMeta, error) {
-	if _, err := os.Stat(filepath.Join(s.base, "snapshots")); err != nil {
-		return nil, fmt.Errorf("%w; a snapshot must cover the gap between the entries: set -base", err)
-	}
-	store, err := raft.NewFileSnapshotStore(s.base, 1, io.Discard)
-	if err != nil {
-		return nil, err
-	}
-	return store.List()
 }

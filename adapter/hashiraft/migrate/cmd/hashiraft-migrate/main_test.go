@@ -47,6 +47,20 @@ func TestCommand(t *testing.T) {
 	says("raft.db log", 0, "verify 100 %", "the entries 51 to 10050")
 }
 
+func TestNodeThatHasOnlyVotedNeedsTheFlagThatTheErrorNames(t *testing.T) {
+	t.Chdir(t.TempDir())
+	old, err := raftboltdb.NewBoltStore("raft.db")
+	require.NoError(t, err)
+	require.NoError(t, old.SetUint64([]byte("CurrentTerm"), 4))
+	require.NoError(t, old.Close())
+
+	var out strings.Builder
+	require.Equal(t, 1, run([]string{"raft.db", "log"}, &out, &out))
+	named := regexp.MustCompile(`pass (-\S+)`).FindStringSubmatch(out.String())[1]
+	require.Zero(t, run([]string{named, "raft.db", "log"}, &out, &out), &out)
+	require.Contains(t, out.String(), "log has the term, the vote and no entries")
+}
+
 func TestCommandOfTheManual(t *testing.T) {
 	page, err := os.ReadFile("../../../../../docs/adapters/hashiraft.md")
 	require.NoError(t, err)
