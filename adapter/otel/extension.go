@@ -30,6 +30,7 @@ type storageExtension struct {
 	mu      sync.Mutex
 	source  storage.Extension // of Config.ImportFrom
 	clients map[owner]*storageClient
+	claimed map[string]bool // the names of the old files of all clients so far
 	stopped bool
 }
 

@@ -1,6 +1,8 @@
 package otel
 
 import (
+	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,6 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/collector/component"
 	"go.opentelemetry.io/collector/extension/xextension/storage"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -180,4 +184,58 @@ func TestImportOverwritesNoStore(t *testing.T) {
 	_, err := tryClient(e)
 	require.ErrorContains(t, err, "both storages have data")
 	require.Equal(t, map[string]string{"0": "new"}, content(t, without))
+}
+
+// foreignStorage hides that its clients are ours.
+type foreignStorage struct{ storage.Extension }
+
+func (s foreignStorage) GetClient(ctx context.Context, kind component.Kind, id component.ID, name string) (storage.Client, error) {
+	c, err := s.Extension.GetClient(ctx, kind, id, name)
+	return struct {
+		storage.Client
+		storage.Walker
+	}{c, c.(storage.Walker)}, err
+}
+
+// importing returns a started extension that imports from old, and its warnings.
+func importing(t *testing.T, dir string, old storage.Extension) (*storageExtension, *observer.ObservedLogs) {
+	e := newExtension(t, Config{Directory: dir, ImportFrom: &oldID})
+	core, warnings := observer.New(zap.WarnLevel)
+	e.settings.Logger = zap.New(core)
+	require.NoError(t, e.Start(ctx, &host{old: old}))
+	return e, warnings
+}
+
+func TestImportCountsTheLeftoversOfAnotherStorage(t *testing.T) {
+	const readsFive = "\x19\x05\x00\x00\x00\x00\x00\x00\x00" + "\x21\x06\x00\x00\x00\x00\x00\x00\x00"
+	old := newExtension(t, Config{Directory: t.TempDir()})
+	fill(t, old, "qmv0", readsFive, "1", "sent", "2", "sent", "5", "queued")
+
+	e, warnings := importing(t, t.TempDir(), foreignStorage{old})
+	require.Equal(t, map[string]string{"qmv0": readsFive, "5": "queued"}, content(t, e))
+	require.EqualValues(t, 2, warnings.All()[0].ContextMap()["items"])
+
+	e, warnings = importing(t, t.TempDir(), old)
+	require.Equal(t, content(t, old), content(t, e))
+	require.Empty(t, warnings.All())
+}
+
+func TestOldFileOfARenamedComponentGetsAWarning(t *testing.T) {
+	old, dir := newExtension(t, Config{Directory: t.TempDir()}), t.TempDir()
+	fill(t, old, "0", "unsent")
+	file := filepath.Join(dir, traces.fileStorageNames()[0])
+	require.NoError(t, os.WriteFile(file, nil, 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "keys"), nil, 0o600))
+
+	e, warnings := importing(t, dir, old)
+	_, err := e.GetClient(ctx, traces.kind, component.MustNewID("renamed"), traces.name)
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(e.Ready(), e.NotReady(), e.Shutdown(ctx)))
+	require.Len(t, warnings.All(), 1)
+	require.Equal(t, file, warnings.All()[0].ContextMap()["file"])
+
+	e, warnings = importing(t, dir, old)
+	require.Equal(t, map[string]string{"0": "unsent"}, content(t, e))
+	require.NoError(t, e.Ready())
+	require.Empty(t, warnings.All())
 }

@@ -35,6 +35,6 @@ func create(_ context.Context, settings extension.Settings, config component.Con
 	}
 	return &storageExtension{
 		config: *c, settings: settings.TelemetrySettings, prepare: sync.OnceValues(c.prepare),
-		health: health{problems: map[owner]error{}}, clients: map[owner]*storageClient{},
+		health: health{problems: map[owner]error{}}, clients: map[owner]*storageClient{}, claimed: map[string]bool{},
 	}, nil
 }

@@ -7,16 +7,22 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"time"
 
 	"go.opentelemetry.io/collector/extension/xextension/storage"
+	"go.uber.org/zap"
 
+	"github.com/tidemark/tidemark/adapter/otel/internal/client"
 	"github.com/tidemark/tidemark/adapter/otel/internal/store"
 	"github.com/tidemark/tidemark/wal/files"
 )
 
 // takeOver imports the owner's old data once. It returns an error if a file of file_storage would be left behind.
 func (e *storageExtension) takeOver(ctx context.Context, o owner, dir string, opts store.Options) error {
+	for _, name := range o.fileStorageNames() {
+		e.claimed[name] = true
+	}
 	done, err := store.Imported(files.OS(), dir)
 	file, changed := findFileStorage(e.config.Directory, o)
 	switch {
@@ -73,7 +79,8 @@ func importClient(ctx context.Context, old storage.Client, dir string, opts stor
 		return err
 	}
 	opts.Logger.Info("importing the old storage", "keys", len(keys))
-	err = store.Import(files.OS(), dir, opts, keys, func(ops []store.Op) error {
+	_, isOurs := old.(*storageClient)
+	leftovers, err := client.Import(files.OS(), dir, opts, client.Source{Keys: keys, SendsAll: isOurs, Get: func(ops []store.Op) error {
 		gets := make([]*storage.Operation, len(ops))
 		for i, op := range ops {
 			gets[i] = storage.GetOperation(op.Key)
@@ -83,12 +90,40 @@ func importClient(ctx context.Context, old storage.Client, dir string, opts stor
 			ops[i].Value = get.Value
 		}
 		return err
-	})
-	if errors.Is(err, fs.ErrExist) {
+	}})
+	switch {
+	case errors.Is(err, fs.ErrExist):
 		return fmt.Errorf("both storages have data. To import the old data, %s", howToImportAgain(dir))
+	case err != nil:
+		return err
+	case len(keys) == 0:
+		opts.Logger.Info("the old storage has no data under the name of this client")
+		return nil
+	case leftovers > 0:
+		opts.Logger.Warn("the import has left out items that are no longer in the old queue", "items", leftovers)
 	}
-	if err == nil {
-		opts.Logger.Info("the import is complete, and this client no longer needs the old storage")
-	}
-	return err
+	opts.Logger.Info("the import is complete, and this client no longer needs the old storage")
+	return nil
 }
+
+// fileStorageName matches the names of file_storage's files.
+var fileStorageName = regexp.MustCompile(`^((receiver|processor|exporter|connector|extension)_.*|[0-9a-f]{64})$`)
+
+// Ready warns of the files of file_storage that no component has asked for. The collector calls it once all components have started.
+func (e *storageExtension) Ready() error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	entries, _ := os.ReadDir(e.config.Directory) // each client reports a directory that cannot be read
+	for _, entry := range entries {
+		name := entry.Name()
+		if !entry.IsDir() && fileStorageName.MatchString(name) && !store.IsNote(name) && !e.claimed[name] {
+			e.settings.Logger.Warn("no component has claimed this file of file_storage, so it may have data that was not imported. "+
+				"If you have renamed its component, start with the old name and import_from, and let its queue drain",
+				zap.String("file", filepath.Join(e.config.Directory, name)))
+		}
+	}
+	return nil
+}
+
+// NotReady completes the collector's interface PipelineWatcher.
+func (e *storageExtension) NotReady() error { return nil }

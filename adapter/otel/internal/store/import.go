@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tidemark/tidemark/wal/files"
@@ -29,20 +30,26 @@ func Imported(on files.FS, dir string) (bool, error) {
 	return exists(on, dir)
 }
 
+// IsNote reports whether an [Import] has made the file with that name.
+func IsNote(name string) bool { return strings.HasSuffix(name, noteSuffix) }
+
 // ImportedBefore reports whether an [Import] into dir has ended before t.
 func ImportedBefore(on files.FS, dir string, t time.Time) bool {
 	note, err := on.Stat(dir + noteSuffix)
 	return err == nil && note.ModTime().Before(t)
 }
 
-// Import creates the store in dir. It sorts keys, and calls get to fill in their values. It ignores
+// Import creates the store in dir. It sorts keys and strays, and calls get to fill in their values. It ignores
 // MaxSize. After a crash or an error, dir is complete or missing. If dir exists, only an import of no keys succeeds.
-func Import(on files.FS, dir string, opts Options, keys []string, get func([]Op) error) error {
+//
+// The numbered keys become one run. strays are lower numbered keys that must stay out of it, since
+// [Store.Numbers] would yield all the unused keys after them.
+func Import(on files.FS, dir string, opts Options, keys, strays []string, get func([]Op) error) error {
 	inUse, err := exists(on, dir)
 	switch {
 	case err != nil:
 		return err
-	case inUse && len(keys) > 0:
+	case inUse && len(keys)+len(strays) > 0:
 		return fmt.Errorf("%s: %w", dir, fs.ErrExist)
 	case inUse:
 		return writeNote(on, dir)
@@ -56,7 +63,7 @@ func Import(on files.FS, dir string, opts Options, keys []string, get func([]Op)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(s.fill(keys, get), s.Close()); err != nil {
+	if err := errors.Join(s.fillAll(keys, strays, get), s.Close()); err != nil {
 		return errors.Join(err, on.RemoveAll(draft))
 	}
 	if err := writeNote(on, dir); err != nil {
@@ -66,6 +73,18 @@ func Import(on files.FS, dir string, opts Options, keys []string, get func([]Op)
 		return err
 	}
 	return on.SyncDir(filepath.Dir(dir))
+}
+
+// fillAll writes the highest numbered key before the strays. They then are no items, and join no run.
+func (s *Store) fillAll(keys, strays []string, get func([]Op) error) error {
+	slices.SortFunc(strays, compareKeys)
+	highest := max(len(strays)-1, 0)
+	for _, part := range [][]string{keys, strays[highest:], strays[:highest]} {
+		if err := s.fill(part, get); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *Store) fill(keys []string, get func([]Op) error) error {

@@ -222,7 +222,7 @@ func TestImportIsWholeOrMissing(t *testing.T) {
 		Open: func(d *waltest.Disk) (*Store, error) {
 			done, err := Imported(d, "store")
 			if err == nil && !done {
-				err = Import(d, "store", on(d), slices.Sorted(maps.Keys(want)), func(ops []Op) error {
+				err = Import(d, "store", on(d), slices.Sorted(maps.Keys(want)), nil, func(ops []Op) error {
 					for i := range ops {
 						ops[i].Value = want[ops[i].Key]
 					}
