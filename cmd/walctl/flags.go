@@ -89,11 +89,15 @@ func (v humanValue) plain(text string) (string, error) {
 // pathNames are the words of a usage that stand for a path on this machine.
 var pathNames = []string{"DIR", "FILE", "DIR|FILE", "IN", "OUT", "COPY", "A", "B"}
 
-// checkPaths refuses a URL or a path on another host where c wants a local one.
-func (c *command) checkPaths(flags *flag.FlagSet, args []string) (err error) {
+// checkPaths refuses a URL or a path on another host where c wants a local one. It warns of a doubtful path.
+func (c *command) checkPaths(out printer, flags *flag.FlagSet, args []string) (err error) {
 	check := func(name, value string) {
-		if remote := human.Local(value); remote != nil && slices.Contains(pathNames, name) {
+		isPath := slices.Contains(pathNames, name)
+		if remote := human.Local(value); remote != nil && isPath {
 			err = fmt.Errorf("%s: %s: %w", c.name, name, remote)
+		}
+		if warning := human.PlaceWarning(value); warning != "" && (isPath || name == "STORE") {
+			out.warn("%s: warning: %s: %s", c.name, name, warning)
 		}
 	}
 	flags.Visit(func(f *flag.Flag) {

@@ -214,7 +214,7 @@ func (t *tool) dispatch(args []string) (int, error) {
 	case len(rest) < c.min || len(rest) > c.max:
 		return exitError, fmt.Errorf("%s: got %d arguments, want: %s", c.name, len(rest), c.usage(flags))
 	}
-	if err := c.checkPaths(flags, rest); err != nil {
+	if err := c.checkPaths(t.out, flags, rest); err != nil {
 		return exitError, err
 	}
 	t.keys, err = keyring.Open(t.keyFile)

@@ -37,10 +37,12 @@ zone of this machine. A restore to a time in the future prints a warning.
   accepted  2026-01-31T13:00+0100   1769860800000
   refused   1769860800   01/02/2026   20260131
 
-A path is refused if it looks like the address of another machine.
+A path is refused if it looks like the address of another machine, or begins with a ~
+that no shell has expanded. If its first name exists already, it gets only a warning. So
+does a name with a number, such as orders:0. A URL is always refused.
 
-  accepted  backup   ./nas:/backup
-  refused   gs://bucket   nas:/backup   me@nas:backup
+  accepted  backup   ./nas:/backup   ./~/backup   db-2026-01-31T12:00
+  refused   gs://bucket   nas:/backup   me@nas:backup   nas:backup   ~/backup
 
 The command append makes a record of each line of a text. It reports each of these
 cases once on the standard error:

@@ -1,6 +1,8 @@
 package human
 
 import (
+	"os"
+	"runtime"
 	"testing"
 	"time"
 
@@ -30,12 +32,33 @@ func TestTimesAsProgramsPrintThem(t *testing.T) {
 }
 
 func TestOnlyAPathOfThisMachineIsLocal(t *testing.T) {
-	for _, path := range []string{"s3://b/p", " s3://b/p", `"gs://b"`, "S3:b", "https://u:secret@h/p", "nas:/srv", "me@nas1:2026/bk", "me:secret@nas:/bk", "nas:~/bk", "10.0.0.1:/bk", "[::1]:/bk"} {
+	for _, path := range []string{"s3://b/p", " s3://b/p", `"gs://b"`, "S3:b", "https://u:secret@h/p", "nas:/srv", "me@nas1:2026/bk", "me:secret@nas:/bk", "nas:~/bk", "10.0.0.1:/bk", "[::1]:/bk",
+		"backup.example.com:backups/wal", "nas:wal", "nas:", "nas::module", "10.0.0.1:wal", "10.0.0.10:22/wal", "me@10.0.0.10:22", "nas.local:2026",
+		"minio:9000/bucket", "[fe80::1%eth0]:wal", "nas:db-12:00", "me:1secret@nas:bk", "büro:wal", "~", "~/bk", "~me/bk", "'~/bk'"} {
 		require.ErrorContains(t, Local(path), "write ./", path)
 		require.NotContains(t, Local(path).Error(), "secret")
 		require.NoError(t, Local("./"+path))
+		require.Empty(t, PlaceWarning("./"+path))
 	}
-	for _, path := range []string{"", "-", "log", `C:\log`, "/srv/a://b", "2026-01-31T12:00:00/log", "db@2026-01-31T12:00", "orders:0"} {
+	for _, path := range []string{"", "-", "log", `C:\log`, "/srv/a://b", "2026-01-31T12:00:00/log", "db@2026-01-31T12:00",
+		"db.2026-01-31T12:00Z", "backups/nas:wal", "log~", "~old", "copy of: log"} {
 		require.NoError(t, Local(path), path)
+		require.Empty(t, PlaceWarning(path), path)
 	}
+}
+
+func TestADoubtfulPathThatIsInUseGetsAWarning(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("a name cannot have a colon")
+	}
+	t.Chdir(t.TempDir())
+	for _, name := range []string{"nas.example.com:backups", "~", "s3:"} {
+		require.NoError(t, os.Mkdir(name, 0o700))
+	}
+	for _, path := range []string{"nas.example.com:backups", "nas.example.com:backups/monday", "~/bk", "orders:0"} {
+		require.NoError(t, Local(path), path)
+		require.Contains(t, PlaceWarning(path), "write ./", path)
+	}
+	require.Error(t, Local("s3://bucket"))
+	require.Empty(t, PlaceWarning("s3://bucket"))
 }

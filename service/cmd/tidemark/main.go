@@ -192,7 +192,7 @@ func (t *tool) dispatch(args []string) error {
 		return usageError(err)
 	}
 	t.json = grammar.JSON
-	if err := checkDirs(line.Selected()); err != nil {
+	if err := t.checkPaths(line.Selected()); err != nil {
 		return err
 	}
 	t.warnOfVariables(line.Selected())

@@ -15,18 +15,21 @@ import (
 
 // This file catches input that would be misread without a word.
 
-// checkDirs refuses a URL or a path on another host where the command wants a local directory.
-func checkDirs(command *kong.Node) error {
+// checkPaths refuses a URL or a path on another host where the command wants a local one. It warns of a doubtful path.
+func (t *tool) checkPaths(command *kong.Node) error {
 	values := slices.Clone(command.Positional)
 	for _, f := range command.Flags {
 		values = append(values, f.Value)
 	}
 	for _, v := range values {
-		if v.Tag.Get("predictor") != "dir" || v.Tag.Has("store") {
+		if kind := v.Tag.Get("predictor"); kind != "dir" && kind != "file" {
 			continue
 		}
-		if err := human.Local(v.Target.String()); err != nil {
+		if err := human.Local(v.Target.String()); err != nil && !v.Tag.Has("store") {
 			return fmt.Errorf("%s: %w", v.ShortSummary(), err)
+		}
+		if warning := human.PlaceWarning(v.Target.String()); warning != "" {
+			t.warn(v.ShortSummary() + ": " + warning)
 		}
 	}
 	return nil

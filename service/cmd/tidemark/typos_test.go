@@ -9,12 +9,24 @@ import (
 
 func TestAPlaceOnAnotherHostIsNoDirectory(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for _, args := range [][]string{{"backup", "me@nas:/srv"}, {"backup", " s3://b/p"}, {"restore", "saved", "--data", "nas:/srv"}, {"config", "check", "--data", "s3://b"}} {
+	for _, args := range [][]string{{"backup", "me@nas:/srv"}, {"backup", " s3://b/p"}, {"restore", "saved", "--data", "nas:/srv"}, {"config", "check", "--data", "s3://b"},
+		{"backup", "backup.example.com:backups/wal"}, {"config", "check", "--data", "~/tidemark"}, {"keys", "add", "10.0.0.1:keys"}} {
 		tidemark(args...).fails(t, exitError, "write ./")
 	}
 	left, err := os.ReadDir(".")
 	require.NoError(t, err)
 	require.Empty(t, left)
+}
+
+func TestADataDirectoryWithADoubtfulNameStaysInUse(t *testing.T) {
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.WriteFile("config.json", []byte(`{"data": "~/tidemark"}`), 0o600))
+	tidemark("config", "check", "--config", "config.json").fails(t, exitError, "only a shell expands ~")
+
+	require.NoError(t, os.MkdirAll("~/tidemark", 0o700))
+	r := tidemark("config", "check", "--config", "config.json")
+	require.Equal(t, exitDone, r.code, r.stderr)
+	require.Contains(t, r.stderr, "below the working directory")
 }
 
 func TestAMisspeltVariableAndAFutureTimeGetAWarning(t *testing.T) {
