@@ -21,10 +21,18 @@ import (
 
 func TestNoCommandTakesAURLForAPath(t *testing.T) {
 	fsys := threeSegments(t)
-	for _, line := range []string{"backup log s3://b/p", "export log nas:/f", "import - gs://b", "append me@nas:log", "archive log nas:/a", "repair -from s3://b log"} {
+	for _, line := range []string{"backup log s3://b/p", "export log nas:/f", "import - gs://b", "append me@nas:log", "archive log nas:/a", "repair -from s3://b log",
+		"backup log backup.example.com:backups/wal", "archive log nas:wal", "recover log 10.0.0.1:wal", "restore me@nas:wal new", "backup log ~/wal"} {
 		require.Contains(t, session(fsys, line), "write ./ before it\nexit 1")
 	}
 	require.Equal(t, []string{dir}, must(fsys.List(".")))
+}
+
+func TestADoubtfulPathGetsAWarningUnlessItBeginsWithADot(t *testing.T) {
+	fsys := threeSegments(t)
+	require.Contains(t, session(fsys, "backup log orders:0"), "warning: OUT: using a path below the working directory")
+	require.NotContains(t, session(fsys, "backup log ./nas:wal"), "warning")
+	require.ElementsMatch(t, []string{dir, "orders:0", "nas:wal"}, must(fsys.List(".")))
 }
 
 func TestPlainCopyOfALogWithoutRecordsGoesOnAtItsLSN(t *testing.T) {
@@ -39,6 +47,48 @@ func TestPlainCopyOfALogWithoutRecordsGoesOnAtItsLSN(t *testing.T) {
 		r := walctl(fsys, succeeds(t, fsys, "dump", "-json", dir), "import", "-json", "-", "copy")
 		require.Contains(t, r.out, `"first":3,"last":2`, r.errors)
 	}
+}
+
+func TestImportTakesAMetaOnlyOnALineOfItsOwn(t *testing.T) {
+	fsys := memfs.NewMem()
+	r := walctl(fsys, `{"lsn":1,"data":"b25l","meta":"bQ=="}`, "import", "-", dir)
+	require.Equal(t, exitError, r.exit)
+	require.Empty(t, must(fsys.List(".")))
+
+	require.Zero(t, walctl(fsys, `{"lsn":1,"data":"b25l"}`+"\n"+`{"meta":"bQ=="}`, "import", "-", dir).exit)
+	l := open(t, fsys)
+	defer l.Close()
+	require.EqualValues(t, 1, l.LastLSN())
+	require.Equal(t, "m", string(l.Meta()))
+}
+
+func TestCopyBelowTheRootOpensWithItsJournal(t *testing.T) {
+	store := t.TempDir()
+	inStillTime(t, func(t *testing.T) {
+		disk := waltest.New(512)
+		j := must(journal.Open("data", &journal.Options{FS: disk.FS(), Sharing: journal.Always}))
+		defer j.Close()
+		l := must(wal.Open("data/log", &wal.Options{FS: j.FS(), SegmentSize: 8 << 10}))
+		defer l.Close()
+		appendAll(t, l, "one", "two")
+		pass()
+		succeeds(t, disk.FS(), "archive", "data/log", store)
+
+		disk = disk.Kill()
+		succeeds(t, disk.FS(), "recover", "data/log", "data/saved")
+		succeeds(t, disk.FS(), "import", "-segment-size", "8KiB", "data/saved", "data/imported")
+		succeeds(t, disk.FS(), "backup", "data/log", "data/backup")
+		succeeds(t, disk.FS(), "restore", store, "data/restored")
+
+		again := must(journal.Open("data", &journal.Options{FS: disk.State().Oldest().Disk().FS(), Sharing: journal.Always}))
+		defer again.Close()
+		for _, name := range []string{"log", "imported", "backup", "restored"} {
+			l := must(wal.Open("data/"+name, &wal.Options{FS: again.FS(), SegmentSize: 8 << 10, MustExist: true}))
+			appendAll(t, l, "three")
+			require.EqualValues(t, 3, l.LastLSN(), name)
+			require.NoError(t, l.Close())
+		}
+	})
 }
 
 func TestRestoreAsksAboutTheSnapshotAlsoInADamagedArchive(t *testing.T) {

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/recovery"
@@ -120,7 +119,7 @@ func (r *Reader) readItem() (p recovery.Piece, isPiece bool, err error) {
 		return p, false, err
 	case kind == kindEnd:
 		err = io.EOF
-		if after, _ := r.in.Peek(len(magic)); string(after) == magic {
+		if r.hasSecondStream() {
 			err = errors.New("a second stream follows the end of the first: import one at a time")
 		}
 	default:
@@ -128,6 +127,13 @@ func (r *Reader) readItem() (p recovery.Piece, isPiece bool, err error) {
 	}
 	r.next = lsn
 	return p, err == nil, err
+}
+
+// hasSecondStream reports whether a stream in either form follows the end. Other bytes may be padding.
+func (r *Reader) hasSecondStream() bool {
+	after, _ := r.in.Peek(r.in.Size())
+	after = bytes.TrimLeft(after, "\x00 \t\r\n\ufeff")
+	return bytes.HasPrefix(after, []byte(magic)) || bytes.HasPrefix(after, []byte("{"))
 }
 
 // verified returns the next item, without its checksum.
@@ -163,35 +169,21 @@ func (r *Reader) fill(n int) error {
 	return err
 }
 
-// object is a line as it is read.
-type object struct {
-	line
-	Lost   *[2]*LSN `json:"lost"`
-	Failed string   `json:"failed"` // of walctl dump
-}
-
 func (r *Reader) readObject() (p recovery.Piece, isPiece bool, err error) {
 	var l object
-	var wrong *json.UnmarshalTypeError
-	switch err := r.objects.Decode(&l); {
+	switch err := l.decode(r.objects); {
 	case err == io.ErrUnexpectedEOF, errors.Is(err, human.ErrHalfCharacter):
 		return p, false, ErrCutOff
 	case err == io.EOF && r.begun:
 		return p, false, fmt.Errorf("%w: the last line of the export is missing", ErrCutOff)
-	case errors.As(err, &wrong):
-		return p, false, fmt.Errorf(`%q cannot be a %s: want LSNs as integers without quotes, and bytes as a string in base64`,
-			cmp.Or(strings.TrimPrefix(wrong.Field, "line."), "the line"), wrong.Value)
 	case err != nil:
+		return p, false, err
+	}
+	if err := l.check(); err != nil {
 		return p, false, err
 	}
 	if l.Next != 0 {
 		r.next = l.Next
-	}
-	if l.Failed != "" {
-		return p, false, fmt.Errorf("the command that has written the input has failed: %s", l.Failed)
-	}
-	if (l.Stored != nil || l.StoredMeta != nil) && l.Codec == 0 {
-		return p, false, errors.New(`stored bytes without their "codec"`)
 	}
 	if p, isPiece = r.pieceOf(l); !isPiece {
 		err = r.note(l.line)
@@ -213,7 +205,7 @@ func (r *Reader) pieceOf(l object) (p recovery.Piece, ok bool) {
 		return recovery.Piece{LSN: l.LSN, Data: *l.Data, More: l.More, Codec: l.Codec}, true
 	case l.Meta != nil:
 		return recovery.Piece{Kind: recovery.PieceMeta, LSN: r.next, Data: *l.Meta, More: l.More, Codec: l.Codec}, true
-	case l.Lost != nil && l.Lost[0] != nil:
+	case l.Lost != nil:
 		p = recovery.Piece{Kind: recovery.PieceGap, LSN: *l.Lost[0], Last: recovery.Unknown, Why: errors.New(l.Why)}
 		if last := l.Lost[1]; last != nil {
 			p.Last = *last
@@ -235,8 +227,6 @@ func (r *Reader) note(l line) (err error) {
 		r.begun = !r.begun
 	case l.Snapshot != nil:
 		_, err = r.Snapshot.Write(l.Snapshot)
-	case l.Next == 0:
-		err = errors.New(`an object without "data", "meta", "lost" or "next": remove that line`)
 	}
 	return err
 }

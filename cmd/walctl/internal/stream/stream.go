@@ -44,6 +44,9 @@
 // "more" is there only if it is true. A stream with only one of the two "export" lines was cut
 // off. A stream may have neither: people, filters and the first release write such streams. Both
 // lines have "next", so that the first release reads them too.
+//
+// The reader refuses any other field or combination, except for the remarks of walctl dump. A
+// field that is null or zero counts as absent.
 package stream
 
 import (

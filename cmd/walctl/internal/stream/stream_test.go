@@ -119,6 +119,41 @@ func TestWhatIsNoStreamIsRefused(t *testing.T) {
 	require.Equal(t, LSN(3), got[2].LSN)
 }
 
+func TestNoFieldIsPassedOver(t *testing.T) {
+	for text, says := range map[string]string{
+		`{"lsn":1,"data":"eA==","meta":"bQ=="}`:       `"meta" stands beside "data"`,
+		`{"meta":"","data":"eA=="}`:                   `"meta" stands beside "data"`,
+		`{"data":"","stored":"eA==","codec":1}`:       `"stored" stands beside "data"`,
+		`{"data":"","stored_meta":"","codec":4}`:      `"stored_meta" stands beside "data"`,
+		`{"meta":"","stored_meta":"","codec":4}`:      `"stored_meta" stands beside "meta"`,
+		`{"data":"","lost":[2,3]}`:                    `"lost" stands beside "data"`,
+		`{"data":"","next":9}`:                        `"next" stands beside "data"`,
+		`{"meta":"","snapshot":"eA=="}`:               `"snapshot" stands beside "meta"`,
+		`{"next":1,"export":"end","snapshot":"eA=="}`: `stands beside "snapshot"`,
+		`{"index":7,"data":""}`:                       `"index" has no meaning beside "data"`,
+		`{"index":0,"data":""}`:                       `"index" has no meaning`,
+		`{"lsn":7,"meta":""}`:                         `"lsn" has no meaning beside "meta"`,
+		`{"lsn":7,"next":8,"value":"eA=="}`:           `"lsn" has no meaning beside "next"`,
+		`{"data":"eA==","Data":"eQ=="}`:               `"data" twice`,
+		`{"data":"eA==","data":null}`:                 `"data" twice`,
+		`{"lsn":1,"data":"","dead":true}`:             `"dead"`,
+		`{"lost":[1,2,3]}`:                            "two LSNs",
+		`{"lost":[null,2],"why":"?"}`:                 "two LSNs",
+		`{"next":1,"export":"END"}`:                   `"export" is "END"`,
+	} {
+		_, _, err := readAll([]byte(text))
+		require.ErrorContains(t, err, says, text)
+	}
+}
+
+func TestAbsentFieldsAndRemarksOfDumpAreAccepted(t *testing.T) {
+	got, _, err := readAll([]byte(`{"LSN":5,"Data":"dGlkZQ==","more":true,"meta":null,"next":0,"why":"","mine":null}
+{"meta":"dm90ZQ==","data":null,"more":true,"offset":4096}
+{"data":"","dead":false,"decoded":"x","op":{"op":"append"},"time":"2026-01-31T12:00:00Z"}`))
+	require.Equal(t, io.EOF, err)
+	require.Equal(t, pieces[:3], got)
+}
+
 func TestJSONThatIsCutIsFound(t *testing.T) {
 	b := written(t, true, 11, pieces...)
 	for at := range len(b) - 1 { // the last newline does not matter
@@ -139,6 +174,8 @@ func TestSecondStreamIsNotIgnored(t *testing.T) {
 		return slices.Concat(written(t, json, 7, pieces[:3]...), written(t, json, 11, pieces[3:]...))
 	}
 	_, _, err := readAll(joined(false))
+	require.ErrorContains(t, err, "a second stream")
+	_, _, err = readAll(slices.Concat(written(t, false, 7, pieces[:3]...), []byte("\n"), written(t, true, 11, pieces[3:]...)))
 	require.ErrorContains(t, err, "a second stream")
 	got, _, err := readAll(joined(true))
 	require.Equal(t, io.EOF, err)

@@ -196,9 +196,10 @@ type stagingFS struct {
 	stage *staging
 }
 
-// Lock implements [vfs.FS].
+// Lock implements [vfs.FS]. It locks through the locked directory above. That already holds the lock of
+// a journal, which f.FS would try to take again.
 func (f stagingFS) Lock(name string) (vfs.LockedDir, error) {
-	dir, err := f.FS.Lock(name)
+	dir, err := f.stage.lock.Lock(name)
 	if err != nil {
 		return nil, err
 	}
