@@ -55,10 +55,11 @@ func (g *Groups) snapshots(dir string, st *state) snapshots {
 // removeFiles removes the snapshot files that are needless.
 func (g *Groups) removeFiles(needless func(name string, group uint64) bool) error {
 	list, err := g.options.Files.ReadDir(g.dir)
+	discard := discarder(g.options.Files, list)
 	for _, file := range list {
 		if m := groupSnapshotName.FindStringSubmatch(file.Name()); m != nil {
 			if group, err := strconv.ParseUint(m[1], 10, 64); err == nil && needless(file.Name(), group) {
-				_ = g.options.Files.Remove(filepath.Join(g.dir, file.Name())) // it only takes space
+				_ = discard(filepath.Join(g.dir, file.Name())) // it only takes space
 			}
 		}
 	}

@@ -77,6 +77,7 @@ func openGroups(dir string, o Options) (g *Groups, err error) {
 	} else if err != nil {
 		return nil, err
 	}
+	warnOfCopy(set.Log(), o.Log.Logger)
 	g = &Groups{set: set, dir: dir, options: o, maintenance: make(turn, 1)}
 	g.close, g.mu.open = sync.OnceValue(g.shutDown), map[*streams.Stream]*Storage{}
 	if err := g.removeOrphans(); err != nil {

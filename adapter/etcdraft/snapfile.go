@@ -200,10 +200,11 @@ func (s snapshots) keepOnly(index uint64) error {
 		return err
 	}
 	list, err := s.fs.ReadDir(s.dir)
+	discard := discarder(s.fs, list)
 	for _, file := range list {
 		path := filepath.Join(s.dir, file.Name())
 		if snapshotName.MatchString(file.Name()) && path != s.path(index) {
-			_ = s.fs.Remove(path) // it only takes space
+			_ = discard(path) // it only takes space
 		}
 	}
 	return err

@@ -49,6 +49,8 @@ type Options struct {
 
 	// AcceptRestored lets a node start from a log that an archive has restored. That is safe only if no
 	// other node of its group is left. Without it, the error is [wal.ErrRestored].
+	//
+	// A node that starts from a backup needs no option. It logs a warning to Log.Logger, or else to slog.Default.
 	AcceptRestored bool
 
 	// Files is the file system of the snapshots; nil: the operating system. Set both Files and
@@ -181,6 +183,7 @@ func open(dir string, o Options) (s *Storage, err error) {
 	if err != nil {
 		return nil, err
 	}
+	warnOfCopy(log, o.Log.Logger)
 	s = newStorage(log, ownLog{log}, dir, &o)
 	st, err := s.loadState()
 	if errors.Is(err, ErrForeign) && o.Adopt != nil {

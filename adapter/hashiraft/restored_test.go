@@ -2,7 +2,9 @@ package hashiraft
 
 import (
 	"errors"
+	"io"
 	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
+	"github.com/tidemark/tidemark/wal/streams"
 )
 
 func TestStoreOpensARestoredLogOnlyWithAcceptRestored(t *testing.T) {
@@ -28,4 +31,36 @@ func TestStoreOpensARestoredLogOnlyWithAcceptRestored(t *testing.T) {
 	s, err = Open("restored", snapshots, o)
 	require.NoError(t, err)
 	require.NoError(t, s.Close())
+}
+
+func TestStoreFromABackupWarnsOnce(t *testing.T) {
+	var lines strings.Builder
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&lines, nil)))
+	o := wal.Options{FS: wal.NewMemFS()}
+	for name, open := range map[string]func(dir string) (*wal.Log, io.Closer){
+		"alone": func(dir string) (*wal.Log, io.Closer) {
+			s, err := Open(dir, nil, &Options{Log: o})
+			require.NoError(t, err)
+			return s.Log(), s
+		},
+		"in a set": func(dir string) (*wal.Log, io.Closer) {
+			set, err := streams.Open(dir, &streams.Options{Log: o})
+			require.NoError(t, err)
+			s, err := OpenStream(set, "group", nil, nil)
+			require.NoError(t, err)
+			require.NoError(t, s.Close())
+			return set.Log(), set
+		},
+	} {
+		lines.Reset()
+		log, node := open(name)
+		_, err := log.Checkpoint(name + " copy")
+		require.NoError(t, errors.Join(err, node.Close()))
+		for range 2 {
+			_, node = open(name + " copy")
+			require.NoError(t, node.Close())
+		}
+		require.Equal(t, 1, strings.Count(lines.String(), "join again as a new node"), "%s: the start from a backup is silent", name)
+	}
 }

@@ -2,9 +2,11 @@ package hashiraft
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"sync"
@@ -39,6 +41,8 @@ type Options struct {
 
 	// AcceptRestored lets a node start from a log that an archive has restored. That is safe only if no
 	// other node of its group is left. Without it, the error is [wal.ErrRestored].
+	//
+	// A node that starts from a backup needs no option. It logs a warning to Log.Logger, or else to slog.Default.
 	AcceptRestored bool
 }
 
@@ -93,11 +97,22 @@ func Open(dir string, snapshots raft.SnapshotStore, opts *Options) (_ *Store, er
 	if err != nil {
 		return nil, err
 	}
+	warnOfCopy(s.Log(), o.Logger)
 	if err := s.start(opts.Log.MustExist); err != nil {
 		_ = s.log.Close()
 		return nil, err
 	}
 	return s, nil
+}
+
+// warnOfCopy tells the operator if log was a backup until now. A program without a logger must not miss that.
+func warnOfCopy(log *wal.Log, logger *slog.Logger, attrs ...slog.Attr) {
+	if r := log.Recovery(); r.Copy {
+		cmp.Or(logger, slog.Default()).LogAttrs(context.Background(), slog.LevelWarn,
+			"hashiraft: the node starts from a backup, and may have lost votes and entries. "+
+				"If other nodes of its group have run since the backup, stop it, and let it join again as a new node",
+			append(attrs, slog.String("dir", r.Dir))...)
+	}
 }
 
 // roomForVotes is the default of KeepFree, in bytes. Raft panics if it cannot store a term.

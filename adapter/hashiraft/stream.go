@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -53,6 +54,9 @@ func OpenStream(set *streams.Set, name string, snapshots raft.SnapshotStore, opt
 	}
 	s := &Store{log: st, snapshots: snapshots, maxBatch: o.Log.MaxRecordSize}
 	st.Stream, err = set.Stream(name)
+	if err == nil {
+		warnOfCopy(set.Log(), o.Log.Logger, slog.String("stream", name))
+	}
 	if errors.Is(err, fs.ErrNotExist) && !mustExist {
 		if err = s.checkNew(); err == nil {
 			st.Stream, err = st.create()
