@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/archiving"
@@ -34,9 +35,10 @@ archive uploads only the records that the log's files prove durable. Under SyncN
 lags until the program syncs or begins a segment. It stores no snapshots.
 
 An archive has one writer. archive takes over from another one if the log has all that
-the archive has. The other one then stops with an error. archive never takes the place
-of the log's own program while that runs. It refuses an older copy of the log, unless
-"walctl restore" has just made it, or -new-timeline is given.
+the archive has. The other one then stops with an error. If it has another host or path
+and may still run, archive warns on stderr. archive never takes the place of the log's
+own program while that runs. It refuses an older copy of the log, unless "walctl restore"
+has just made it, or -new-timeline is given.
 
 The program counts as running until it closes its archiver, or has been silent for 90
 seconds. If archive has stood in during an outage, the program takes the archive back.
@@ -111,6 +113,10 @@ func (notices) Enabled(_ context.Context, level slog.Level) bool { return level 
 func (n notices) WithAttrs([]slog.Attr) slog.Handler { return n }
 
 func (n notices) Handle(_ context.Context, r slog.Record) error {
-	_, err := fmt.Fprintln(n.out, "walctl:", r.Message)
+	line := "walctl: " + r.Message
+	for attr := range r.Attrs {
+		line += fmt.Sprintf("; %s: %s", strings.ReplaceAll(attr.Key, "_", " "), attr.Value)
+	}
+	_, err := fmt.Fprintln(n.out, line)
 	return err
 }

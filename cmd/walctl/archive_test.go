@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -31,8 +32,11 @@ func withStore(fsys vfs.FS, store string, lines ...string) string {
 		r := walctl(fsys, typed, args...)
 		fmt.Fprintf(&text, "$ walctl %s\n%s%sexit %d\n\n", line, r.out, r.errors, r.exit)
 	}
-	return strings.NewReplacer(strings.ReplaceAll(store, `\`, `\\`), "STORE", store, "STORE", filepath.ToSlash(store), "STORE").Replace(text.String())
+	shown := writerName.ReplaceAllString(text.String(), "writer: HOST:$1")
+	return strings.NewReplacer(strings.ReplaceAll(store, `\`, `\\`), "STORE", store, "STORE", filepath.ToSlash(store), "STORE").Replace(shown)
 }
+
+var writerName = regexp.MustCompile(`writer: [^:]*:(\S+), process \d+`)
 
 func TestArchiveHistoryAndRestore(t *testing.T) {
 	store := t.TempDir()
@@ -109,4 +113,18 @@ func TestRestoreWritesTheSnapshotAndRepairTakesGroupsFromTheRestoredLog(t *testi
 	require.Equal(t, exitCorrupt, walctl(fsys, "", "verify", dir).exit)
 	require.Zero(t, walctl(fsys, "", "repair", "-from", "copy", dir).exit)
 	require.Zero(t, walctl(fsys, "", "verify", dir).exit)
+}
+
+func TestArchiveWarnsOfATakeoverAndRestoreAsksForTheTimeline(t *testing.T) {
+	store := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		fsys := memfs.NewMem()
+		text := withStore(fsys, store, "append log", "archive log STORE", "backup log copy", "append copy", "archive copy STORE")
+		require.Regexp(t, `walctl: archive: this log takes over .*; writer: HOST:log; its last piece: 1\n`, text)
+
+		require.Contains(t, withStore(fsys, store, "append log", "archive log STORE"), "-new-timeline 2\nexit 1")
+		require.Contains(t, withStore(fsys, store, "archive -new-timeline 2 log STORE"), "up to LSN 4, timeline 2")
+		require.Contains(t, withStore(fsys, store, "restore -first 5 -first-timeline 1 STORE new"), "is not that of timeline 2")
+		require.Contains(t, withStore(fsys, store, "restore -first 5 -first-timeline 2 STORE new"), "exit 0")
+	})
 }

@@ -51,7 +51,7 @@ type Options struct {
 	NewTimeline int
 
 	// Logger gets a line when uploads begin to fail and when they work again, for a gap, for a new
-	// timeline, and when the Archiver stops; nil: [slog.Default].
+	// timeline, for a takeover from a writer that may still run, and when the Archiver stops; nil: [slog.Default].
 	Logger *slog.Logger
 }
 

@@ -11,8 +11,8 @@
 // # One writer
 //
 // A log that has all that the archive has takes over at once. The earlier writer stops with [ErrFenced] at
-// its next upload, or within a minute. A log that lacks archived records gets [ErrDiverged], and does not
-// disturb the writer.
+// its next upload, or within a minute. If that writer has another host or path and may still run, the new one
+// logs a warning. A log that lacks archived records gets [ErrDiverged], and does not disturb the writer.
 //
 // The exception is a log whose own truncation, Reset or gap explains why it lacks them. The archive cannot
 // tell whether such a log is an older copy. If it is on another host or path, it waits until the writer has

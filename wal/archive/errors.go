@@ -17,4 +17,7 @@ var (
 
 	// ErrNoPoint: the archive does not reach to that time, piece or LSN, or retention has removed it.
 	ErrNoPoint = errors.New("archive: no such point")
+
+	// ErrTimeline: the caller's state may be of another history than the point. See RestoreOptions.FirstTimeline.
+	ErrTimeline = errors.New("archive: the state may be of another timeline")
 )

@@ -38,6 +38,11 @@ type RestoreOptions struct {
 	// the log begins where it began at that point, or right after the snapshot if that is earlier.
 	First wal.LSN
 
+	// FirstTimeline is the timeline in which the caller has copied its state, such as the store of a machine. That
+	// state ends with the record before First. Restore returns [ErrTimeline] unless the point has the same record.
+	// With 0 it does so only for a machine with a store, and only if the archive has two such records.
+	FirstTimeline int
+
 	// Snapshot gets the newest snapshot that has no record after the log's end. It must make it durable.
 	// The log then has all records after lsn. If there is no snapshot, Restore does not call it, and the
 	// log has all records from LSN 1. So remove any older snapshot before you call Restore.
@@ -77,6 +82,7 @@ type RestoreOptions struct {
 // The errors:
 //   - [ErrNoPoint]: the text says how far the archive reaches.
 //   - [ErrGap]: the archive lacks records between the snapshot, or First, and the point.
+//   - [ErrTimeline]: the state before First may be of another history. See FirstTimeline.
 //   - [wal.ErrCorrupt]: an object is damaged or missing. An earlier point may not need it. Or the log is
 //     a set of streams that has given up damaged records, and the archive no longer has them.
 //   - [io/fs.ErrNotExist]: the store has no archive.
@@ -145,6 +151,9 @@ func (r *restore) run(ctx context.Context, store Store, dir string) (Point, erro
 		return Point{}, unlessMachine
 	}
 	if err == nil {
+		err = r.checkTimeline(ctx, from, front.End.Last)
+	}
+	if err == nil {
 		err = r.complete(ctx, &front, list[len(list)-1])
 		p.First = front.First
 	}
@@ -170,6 +179,9 @@ func (r *restore) run(ctx context.Context, store Store, dir string) (Point, erro
 func (r *restore) choose(ctx context.Context, store Store) (p piece, err error) {
 	if r.Piece != 0 && !r.Time.IsZero() {
 		return p, errors.New("archive: RestoreOptions has both Time and Piece, want at most one")
+	}
+	if r.FirstTimeline < 0 || r.FirstTimeline > 0 && r.First == 0 {
+		return p, fmt.Errorf("archive: RestoreOptions has FirstTimeline %d and First %d, want both above 0, or no FirstTimeline", r.FirstTimeline, r.First)
 	}
 	r.catalog, _, err = readCatalog(ctx, patient(store))
 	if errors.Is(err, wal.ErrCorrupt) && r.Piece != 0 {

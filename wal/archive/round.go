@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/tidemark/tidemark/wal"
@@ -89,6 +90,7 @@ func (a *Archiver) round(ctx context.Context, flush bool) (again bool, err error
 		err = a.log.Sync(&img)
 	}
 	if err == nil && (!w.fresh || len(p.parts) == 0 && (flush || time.Since(w.wrote) >= claimEvery)) {
+		a.warnOfTakeover()
 		err = w.claim(ctx, img.Front.Log.String())
 	}
 	if err != nil || !ready {
@@ -102,6 +104,19 @@ func (a *Archiver) round(ctx context.Context, flush bool) (again bool, err error
 		a.progress.caughtUp(began)
 	}
 	return false, err
+}
+
+// warnOfTakeover comes before a claim, whose put may succeed although it returns an error. A failover cannot be
+// told from a copy for tests. A writer in the same place is this log's own, before a restart.
+func (a *Archiver) warnOfTakeover() {
+	w := &a.writer
+	if w.claimed || time.Until(w.head.Busy) <= 0 || strings.HasPrefix(w.head.Writer, w.place) || w.head.Writer == w.ousted {
+		return
+	}
+	w.ousted = w.head.Writer
+	a.opts.Logger.Warn("archive: this log takes over from a writer that may still run, and stops it. "+
+		"If this log is only a copy, stop it, give it another archive, and restart the archiver of the original",
+		"writer", w.head.Writer, "its_last_piece", w.head.Last)
 }
 
 // reached notes that the tip is a part of img, and lets the log drop the segments before it.

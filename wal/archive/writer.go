@@ -39,6 +39,7 @@ type writer struct {
 	claimed bool      // this writer has written a version of HEAD
 	probed  bool      // the store has passed probe
 	fresh   bool      // head, version and tip are what this writer has written last, and no call has failed since
+	ousted  string    // the running writer that it was about to fence last
 	wrote   time.Time // when HEAD was written last
 	trying  string    // token of all writes of HEAD since the last one that is known to have succeeded
 }
