@@ -25,15 +25,15 @@ var (
 // Except for a URL, Local accepts such a path if its first name exists, since a program may have its data
 // there. The caller should then print [PlaceWarning].
 func Local(path string) error {
-	const ifLocal = "If you mean a local path, write ./ before it"
 	text := unquoted(path)
 	first, _, _ := strings.Cut(path, "/")
 	switch doubt := doubtAbout(path); {
 	case isDrive(path):
 	case urlForm.MatchString(text):
-		return fmt.Errorf("got a URL that begins with %q, which is no path on this machine. %s", path[:strings.IndexByte(path, ':')+1], ifLocal)
+		return fmt.Errorf("got a URL that begins with %q, which is no path on this machine. If you mean one, write ./ before it",
+			path[:strings.IndexByte(path, ':')+1])
 	case doubt != "" && !numberedForm.MatchString(text) && !exists(first):
-		return errors.New("got " + doubt + ". " + ifLocal)
+		return errors.New("got " + doubt + ". If you mean a local path, write ./ before it")
 	}
 	return nil
 }
