@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 )
 
@@ -54,6 +55,7 @@ type Groups struct {
 //
 // The errors are those of [streams.Open], and:
 //   - [ErrForeign]: dir has a single log, a stream of another program, or the files of etcd's wal.
+//   - [wal.ErrCorrupt]: a group is lost, or has lost its name. See [streams.Set.Nameless].
 //   - [wal.ErrVersion]: a newer version of this package has written a group.
 //   - An error that names a refused option.
 func OpenGroups(dir string, opts *Options) (*Groups, error) {
@@ -78,6 +80,12 @@ func openGroups(dir string, o Options) (g *Groups, err error) {
 		return nil, err
 	}
 	warnOfCopy(set.Log(), o.Log.Logger)
+	if lost := set.Nameless(); len(lost) > 0 { // Create would take a lost group for a new one
+		_ = set.Close() // nothing was written to it
+		return nil, fmt.Errorf("%w: a group has lost its name and may have lost its vote: see the stream %q. Join all groups again as "+
+			"a new node, with an empty directory. To go on without the lost groups, call streams.Open, and delete each stream of "+
+			"Set.Nameless", wal.ErrCorrupt, lost[0].Name())
+	}
 	g = &Groups{set: set, dir: dir, options: o, maintenance: make(turn, 1)}
 	g.close, g.mu.open = sync.OnceValue(g.shutDown), map[*streams.Stream]*Storage{}
 	if err := g.removeOrphans(); err != nil {

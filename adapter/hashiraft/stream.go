@@ -34,7 +34,7 @@ type StreamOptions struct {
 //
 // If another store has the stream open, the error is [wal.ErrLocked]. If the stream has the data of
 // another program, it is [ErrForeign]. The other errors are fs.ErrNotExist, as in Open, and those of
-// [streams.Set.Create].
+// [streams.Set.Create]. While the set has [streams.Set.Nameless] streams, OpenStream creates no store, and returns [wal.ErrCorrupt].
 func OpenStream(set *streams.Set, name string, snapshots raft.SnapshotStore, opts *StreamOptions) (_ *Store, err error) {
 	defer wrap(&err, fmt.Sprintf("open stream %.255q", name))
 	if set == nil {
@@ -84,6 +84,10 @@ var inUse sync.Map
 
 // create creates the stream with the meta of an empty store, in one sync.
 func (a address) create() (*streams.Stream, error) {
+	if lost := a.set.Nameless(); len(lost) > 0 {
+		return nil, fmt.Errorf("%w: the store may have been in the stream %q, which has lost its name. Delete each stream of "+
+			"Set.Nameless, and join the group again as a new node", wal.ErrCorrupt, lost[0].Name())
+	}
 	var b streams.Batch
 	b.Create(a.name, 1).SetMeta([]byte(metaHead))
 	if err := a.set.AppendBatch(&b); err != nil {
