@@ -48,6 +48,8 @@ type machines struct {
 	saves   saves
 	all     []anyMachine
 	below   io.Closer // the set or the journal; may be nil
+
+	copyStore func(string) error // nil without a store
 }
 
 // anyMachine is a machine with either engine.
@@ -59,6 +61,7 @@ type anyMachine interface {
 	Sync(context.Context) error
 	Stats() machine.Stats
 	Log() *wal.Log
+	Checkpoint(dir string, copyStore func(string) error) error
 	Close() error
 	read() (oracle.View, error)
 }
@@ -109,6 +112,7 @@ func (p *machines) open(names ...string) error {
 
 // openStore loads the newest version. A copy of the log gets the newest version that the machine accepts.
 func (p *machines) openStore(at Place) (err error) {
+	p.copyStore = func(string) error { return nil } // all versions stay
 	for _, v := range slices.Backward(*at.versions) {
 		var m readable[*stored]
 		m.Machine, err = machine.OpenStore(at.Dir, &stored{state{saves: &p.saves}, at, v}, &p.options)
@@ -163,10 +167,7 @@ func (p *machines) Logs() (list []*wal.Log) {
 	return list
 }
 
-func (p *machines) Checkpoint(dir string) error {
-	_, err := p.all[0].Log().Checkpoint(dir)
-	return err
-}
+func (p *machines) Checkpoint(dir string) error { return p.all[0].Checkpoint(dir, p.copyStore) }
 
 func (p *machines) Close() (err error) {
 	for _, m := range p.all {

@@ -81,7 +81,8 @@ func (h *history) race(beside func()) {
 	h.say("saves fail: %t: %v", fails, saveErrs)
 	h.countIf(p.saves.interleaved.Swap(false), "call between chunks")
 	for _, err := range saveErrs {
-		h.require(fails && errors.Is(err, errSave) || !fails && err == nil || h.isOfDisk(err), "Save: %v", err)
+		inBackup := p.copyStore != nil && errors.Is(err, wal.ErrNotReady)
+		h.require(fails && errors.Is(err, errSave) || !fails && err == nil || inBackup || h.isOfDisk(err), "Save: %v", err)
 		h.countIf(fails, "failed save")
 	}
 	for _, r := range h.racers {
