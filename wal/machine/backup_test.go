@@ -94,9 +94,19 @@ func (b *banks) pay(from, to int) {
 // has checks that each machine has the first n writes.
 func (b *banks) has(n int) {
 	b.t.Helper()
+	b.hasBetween(n, n)
+}
+
+// hasBetween checks that each machine has the first least writes, and none from most on.
+func (b *banks) hasBetween(least, most int) {
+	b.t.Helper()
 	var h waltest.History
-	for i := range n {
-		h.Acked = append(h.Acked, i)
+	for n := range most {
+		if n < least {
+			h.Acked = append(h.Acked, n)
+		} else {
+			h.Unsure = append(h.Unsure, n)
+		}
 	}
 	for _, m := range b.all {
 		require.NoError(b.t, m.check(h))

@@ -190,6 +190,7 @@ func (s *site) follower() *site {
 	s.t.Helper()
 	f := newSite(s.t, s.disk, s.inSet)
 	f.opts.Log.ReadOnly = true
+	f.opts.Log.Codec = s.opts.Log.Codec
 	f.open()
 	return f
 }
