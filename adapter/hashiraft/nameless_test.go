@@ -17,9 +17,10 @@ func TestStoreThatHasLostItsNameDoesNotStartBlank(t *testing.T) { synctest.Test(
 
 func loseName(t *testing.T) {
 	disk := waltest.New(512)
+	o := wal.Options{FS: disk.FS(), SegmentSize: 64 << 10} // large enough that the set moves no record
 	var oldest string
 	for _, name := range []string{"lost", "kept"} { // each run has its own segment
-		set := openSet(t, disk)
+		set := must(streams.Open("raft", &streams.Options{Log: o}))
 		s := must(OpenStream(set, name, nil, nil))
 		oldest = set.Log().Segments()[0].Path
 		require.NoError(t, s.StoreLogs(entries(1, 2, 1)))
@@ -27,7 +28,7 @@ func loseName(t *testing.T) {
 		require.NoError(t, errors.Join(s.Close(), set.Close()))
 	}
 	require.NoError(t, must(disk.Create(oldest)).Close())
-	require.NoError(t, must(streams.Open("raft", &streams.Options{Log: on(disk).Log, AcceptLoss: true})).Close())
+	require.NoError(t, must(streams.Open("raft", &streams.Options{Log: o, AcceptLoss: true})).Close())
 
 	set := openSet(t, disk)
 	require.ErrorIs(t, second(OpenStream(set, "lost", nil, nil)), wal.ErrCorrupt)
