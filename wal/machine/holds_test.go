@@ -96,7 +96,10 @@ func TestFirstCallDropsTheRecordsThatNobodyHoldsAgain(t *testing.T) {
 		synctest.Wait()
 		require.EqualValues(t, 2, s.Log().FirstLSN())
 	})
-	onLog(t, "a hold has filled the disk", func(t *testing.T, s *site) {
+}
+
+func TestMachineGetsOutOfADiskThatAnEarlierHoldHasFilled(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
 		s.disk.SetLimit(1 << 20)
 		s.open()
 		s.holdAll()
@@ -109,5 +112,26 @@ func TestFirstCallDropsTheRecordsThatNobodyHoldsAgain(t *testing.T) {
 		time.Sleep(time.Hour)
 		s.do(row(1, 10_000))
 		s.survives()
+	})
+}
+
+func TestHoldOnASetCanBeMadeAgainBeforeItsMachinesOpen(t *testing.T) {
+	onStream(t, "after a save", func(t *testing.T, s *site) {
+		s.open()
+		s.holdAll()
+		for range 10 {
+			s.do(row(1, 30_000))
+		}
+		s.save()
+		s.close()
+		log := s.mustOptions().Set.Log()
+		time.Sleep(time.Hour)
+		_, err := log.Hold("sender", 1)
+		require.NoError(t, err)
+
+		s.open()
+		s.do("a=1")
+		time.Sleep(time.Hour)
+		require.Greater(t, s.Log().FirstLSN(), wal.LSN(1), "the first change frees what nobody holds")
 	})
 }

@@ -106,7 +106,10 @@ func (m *Machine[S, R]) View(read func(state S)) error {
 // archive. Its appends and truncations return [wal.ErrOwned]. Do not close it.
 //
 // After Open, make your holds again before the first Do, DoBatch, Shrink or Save. The machine drops no record of its own log
-// until then. A hold on the log of a set keeps only files: a save still drops the records of the machine's stream.
+// until then.
+//
+// A hold on the log of a set keeps only its segments: a save still drops the records of the machine's stream. Make such a hold
+// with Set.Log before you open a machine, since Open may change the set.
 func (m *Machine[S, R]) Log() *wal.Log { return m.log.files() }
 
 // Err returns nil until the machine has stopped or is closed, and then the reason. To go on, close it and open it

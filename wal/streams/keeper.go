@@ -21,6 +21,7 @@ type keeper struct {
 	news   chan struct{} // holds one: there are ops to apply, which may lead to a kick
 	done   chan struct{} // closed when the goroutine has ended
 
+	used    atomic.Bool // a caller has asked for a change since Open, so it has made its holds
 	rotated atomic.Bool // a segment has begun since the last recap
 	freed   atomic.Bool // the log has accepted a truncation since the last work began
 

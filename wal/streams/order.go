@@ -83,6 +83,10 @@ func (s *Set) submit(ctx context.Context, by sender, stage func(*draft) error) (
 	if s.readOnly {
 		return Pending{}, wal.ErrReadOnly
 	}
+	if by != maintenance && !s.keeper.used.Load() {
+		s.keeper.used.Store(true)
+		s.keeper.kick()
+	}
 	d := drafts.Get().(*draft)
 	p, err := s.tryInOrder(ctx, by, d, stage)
 	if err == nil && d.drops {

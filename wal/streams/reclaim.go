@@ -63,6 +63,7 @@ func (s *Set) onDemand(ctx context.Context, work func(context.Context) error) er
 		return wal.ErrReadOnly
 	}
 	source.Of(s.log).Chain.Keeps.RemoveLapsing()
+	s.keeper.used.Store(true)
 	s.keeper.pace.forget() // this caller may be the only one
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -85,6 +86,9 @@ func (s *Set) onDemand(ctx context.Context, work func(context.Context) error) er
 // reclaimIfDue takes a census if callers have made enough bytes dead, and drops what is worth it.
 func (s *Set) reclaimIfDue(ctx context.Context) error {
 	k := &s.keeper
+	if !k.used.Load() && !s.options.AcceptLoss { // that option is for one Open, which may change nothing
+		return nil
+	}
 	refused := s.log.Stats().NoSpace // Err is nil while smaller appends fit
 	k.noteRefusals(refused)
 	full := refused != k.refused || errors.Is(s.log.Err(), wal.ErrNoSpace)

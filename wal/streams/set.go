@@ -230,6 +230,8 @@ func (s *Set) Options() Options { return s.options }
 
 // Log returns the log of the set, for its Stats, Segments, Recovery and holds, and for an archive. Its
 // appends and truncations return [wal.ErrOwned]. Leave its Close to the set.
+//
+// After Open, make your holds again before the first change or Reclaim. The set drops no segment until then.
 func (s *Set) Log() *wal.Log { return s.lent }
 
 // Checkpoint copies the set to dir, where it may be opened as a set. It is [wal.Log.Checkpoint],
