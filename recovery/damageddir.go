@@ -281,8 +281,11 @@ func (d *damagedDir) findFirst() {
 // segment followed. isCut: the file of the newest segment is missing or too short.
 func (d *damagedDir) endOf(last segment.Group) (isSealed, isCut bool) {
 	f := d.last
-	if d.front.Ended || isMarkOfClose(last) || f == nil {
+	if d.front.Ended || f == nil {
 		return false, false
+	}
+	if isMarkOfClose(last) { // it may end an earlier run
+		return false, f.id < d.front.Newest || f.id == d.front.Newest && f.err != nil
 	}
 	endsEarly := f.id == d.front.Trimmed || f.id == d.front.Newest && f.reached < d.front.Proved
 	return last.Kind == segment.KindSeal, endsEarly || f.err != nil || f.size < d.front.FullSize(f.Header)
