@@ -37,8 +37,8 @@ func (d *door) admit(plan *recovery.Plan) error {
 	has := kind.OfPlan(plan)
 	wants := kind.OfGrant(d.owns)
 	switch {
-	case d.refusesRestored && plan.Front.Ended && slices.Contains(plan.Report.Strays, archivefile.Restored):
-		return fmt.Errorf("%w: a raft node in %s would have lost votes and entries, and must join its group again as a new node. "+
+	case d.refusesRestored && isRestored(plan):
+		return fmt.Errorf("%w, or repaired with a loss: a raft node in %s would have lost votes and entries, and must join its group again as a new node. "+
 			"If no other node is left, set the adapter's option AcceptRestored", ErrRestored, d.dir)
 	case !has.Admits(d.owns):
 		return fmt.Errorf("%w: %s has %s: %s, or set Options.ReadOnly", ErrOwned, d.dir, has.Name, has.HowToOpen)
@@ -46,6 +46,12 @@ func (d *door) admit(plan *recovery.Plan) error {
 		return fmt.Errorf("%w: the log in %s is no %s: choose another directory", ErrOwned, d.dir, wants.ID)
 	}
 	return d.askJournals(plan)
+}
+
+// isRestored reports whether the log is in an earlier state than it once was, and no program has accepted that.
+func isRestored(plan *recovery.Plan) bool {
+	strays := plan.Report.Strays
+	return plan.Front.Ended && slices.Contains(strays, archivefile.Restored) || slices.Contains(strays, archivefile.GivingUp)
 }
 
 // mayBecome reports whether a log without a meta of kind k is empty, or has lost all such metas.
@@ -102,10 +108,13 @@ func (d *door) mayCreate() error {
 	return nil
 }
 
-// removeStaleMark removes the mark that a crash has left in a log that admit has found whole.
-func (d *door) removeStaleMark(plan *recovery.Plan) {
+// removeStaleMarks removes the marks that a crash has left in a log that admit has accepted. If that fails, the next Open does.
+func (d *door) removeStaleMarks(plan *recovery.Plan) {
 	if plan.JournalMark != "" && plan.JournalMark != redo.SelfMark && !d.journaled {
-		_ = d.fs.Remove(filepath.Join(d.dir, plan.JournalMark)) // or the next Open does
+		_ = d.fs.Remove(filepath.Join(d.dir, plan.JournalMark))
+	}
+	if d.owns&owner.Tool == 0 && slices.Contains(plan.Report.Strays, archivefile.GivingUp) {
+		_ = d.fs.Remove(filepath.Join(d.dir, archivefile.GivingUp))
 	}
 }
 

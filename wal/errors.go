@@ -61,7 +61,8 @@ var (
 	// wal/journal. The text says how to get them. Nothing has changed.
 	ErrNeedsJournal = redo.ErrNeedsJournal
 
-	// ErrRestored: the log comes from an archive, and Options.RefuseRestored is set. Nothing has changed.
+	// ErrRestored: the log comes from an archive, or walctl has given up records of it, and Options.RefuseRestored is set.
+	// Nothing has changed.
 	ErrRestored = errors.New("the log was restored from an archive")
 
 	// ErrReadOnly: the log was opened with Options.ReadOnly.

@@ -35,7 +35,7 @@ import (
 //   - [ErrLocked]: another Log has the directory open for writing.
 //   - [ErrOwned]: another package owns the log, such as streams or queue. The error says how to open it.
 //   - [ErrNeedsJournal]: the log is not whole without its journal.
-//   - [ErrRestored]: the log comes from an archive, and Options.RefuseRestored is set.
+//   - [ErrRestored]: the log was restored or has given up records, and Options.RefuseRestored is set.
 //   - [CorruptError]: durable data is damaged. The error has the path, the offset and the LSN.
 //     Restore a copy, or open the log with [PointInTime] to keep the records before the damage. A
 //     raft node that does one of these must join its group again as a new node. See also
@@ -212,7 +212,8 @@ func settle(dir string, o Options, lock vfs.LockedDir, door *door) (plan *recove
 			return err
 		}
 		meta, err = o.codec().Admit(p)
-		if err == nil && meta == nil && p.Report.MetaUnknown {
+		givesUp := o.Recovery == PointInTime && len(p.Report.Corruptions) > 0
+		if err == nil && meta == nil && (p.Report.MetaUnknown || givesUp) {
 			meta = blankMeta(kind.OfGrant(door.owns), o.codec(), p.Front.First)
 		}
 		return err
@@ -232,7 +233,7 @@ func settle(dir string, o Options, lock vfs.LockedDir, door *door) (plan *recove
 		err = makeFront(dir, o, lock, plan)
 	}
 	if err == nil {
-		door.removeStaleMark(plan)
+		door.removeStaleMarks(plan)
 	}
 	return plan, meta, err
 }
@@ -243,7 +244,7 @@ func blankMeta(k *kind.Kind, c *codec.Codec, first LSN) *codec.Meta {
 	switch {
 	case k.BlankMeta == nil:
 		return nil
-	case c == nil:
+	case !c.Encrypts():
 		return codec.PlainMeta(k.BlankMeta(first))
 	}
 	return c.EncodeMeta(k.BlankMeta(first))

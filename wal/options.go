@@ -252,9 +252,9 @@ type Options struct {
 	// default a TruncateFront before Start may delete records that the archive lacks.
 	AwaitArchive bool
 
-	// RefuseRestored makes Open return ErrRestored for a log that package archive has restored, and
-	// that no program has opened for writing since. Set it if an older state does harm, as in a
-	// raft node. By default such a log opens like any other.
+	// RefuseRestored makes Open return ErrRestored for a log that package archive has restored, or in which
+	// walctl has given up records, until a program has opened it for writing. Set it if an older state does harm,
+	// as in a raft node. By default such a log opens like any other.
 	RefuseRestored bool
 
 	// Codec compresses and encrypts the records. By default the log stores them as they are. Once a

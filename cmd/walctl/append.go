@@ -29,7 +29,7 @@ the first lines decide: if they end in CRLF, a later line without CR is an error
 
 append opens the log for writing. So it repairs what a crash has left, and fails
 if another program has the log open for writing. It refuses a set of streams, a
-state machine, and a queue.
+journal, a state machine, a queue, and the logs of all adapters except for tidwall.
 
 An encrypted log needs -keys. With -keys, a new log is encrypted. append never
 compresses.`,

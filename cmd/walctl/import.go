@@ -109,6 +109,9 @@ func (l importedLine) String() string {
 	if l.OldMeta && l.Kind.LostMeta != "" {
 		s += "\n" + l.Kind.LostMeta
 	}
+	if l.IsMarked && l.Kind.Consent != "" {
+		s += "\n" + l.Kind.Consent
+	}
 	if l.Kind != kind.Plain {
 		s += "\nThis log has a new id. If it has an archive or a backup, begin a new one."
 	}

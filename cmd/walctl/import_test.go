@@ -143,7 +143,7 @@ func TestImportSaysThatAMetaMayBeLost(t *testing.T) {
 			require.Equal(t, 2, saved.exit)
 			r := walctl(fsys, saved.out, "import", "-", "copy")
 			require.Equal(t, 0, r.exit, r.errors)
-			require.Equal(t, isOld, strings.Contains(r.out, "Its meta may be an old one"), "%s: %s", damaged, r.out)
+			require.Equal(t, isOld, strings.Contains(r.out, "may go back to an older meta"), "%s: %s", damaged, r.out)
 		}
 	})
 }

@@ -33,9 +33,7 @@ func logOfKind(t *testing.T, k *kind.Kind, codec *wal.Codec) *memfs.Mem {
 	inStillTime(t, func(t *testing.T) {
 		l := must(wal.Open(dir, &wal.Options{FS: fsys, SegmentSize: 8 << 10, Codec: codec}))
 		require.Contains(t, metaOf, k.ID, "a new row needs a meta")
-		var b wal.Batch
-		b.SetMeta([]byte(metaOf[k.ID]))
-		must(l.AppendBatch(&b))
+		setMeta(t, l, metaOf[k.ID])
 		appendAll(t, l, "one", "two")
 		require.NoError(t, l.Rotate())
 		appendAll(t, l, "three", "four")

@@ -143,7 +143,7 @@ func TestMachineKeepsItsStateBeforeADamagedBatch(t *testing.T) {
 	answers(t, fsys, "import out new", exitError, "state before the first gap")
 	answers(t, fsys, "import -keep-to-gap out new", exitSound, "archive or a backup, begin a new one")
 	answers(t, fsys, "repair log", exitCorrupt, "repair -accept-loss 6-8 -reuse-lsns log")
-	answers(t, fsys, "repair -accept-loss 6-8 -drop-all log", exitError, "whole state")
+	answers(t, fsys, "repair -accept-loss 6-8 -drop-all log", exitError, "records that a state machine needs")
 	answers(t, fsys, "repair -accept-loss 6-8 -reuse-lsns log", exitSound, "NewTimeline")
 	require.Equal(t, beforeBatch, shouted(t, dir, onLog(fsys)))
 	require.Equal(t, beforeBatch, shouted(t, "new", onLog(fsys)))
@@ -186,7 +186,7 @@ func TestMachineWithAllItsRecordsGetsOneRemedy(t *testing.T) {
 		}
 		for _, command := range []string{"verify", "repair"} {
 			out := walctl(fsys, "", command, dir).out
-			require.Contains(t, out, "Nothing is lost")
+			require.Contains(t, out, "No record is missing")
 			require.NotContains(t, out, "-accept-loss")
 			require.Equal(t, 1, strings.Count(out, "walctl import"), out)
 		}
@@ -387,7 +387,7 @@ func TestDamageThatAStoreOnAStreamHasSavedCostsNothing(t *testing.T) {
 	runStore(t, "a", machine.Options{Set: set}, 0, "first", "second", "third")
 	require.NoError(t, set.Close())
 	spoil(t, fsys, "second")
-	answers(t, fsys, "verify log", exitCorrupt, "if its store has saved LSN 2")
+	answers(t, fsys, "verify log", exitCorrupt, "If its store has saved LSN 2")
 	set = openSetIn(t, fsys, dir)
 	defer set.Close()
 	require.EqualValues(t, 3, runStore(t, "a", machine.Options{Set: set}, 2))

@@ -154,7 +154,7 @@ func TestEachAdviceForADamagedQueueHolds(t *testing.T) {
 		copyDir(t, fsys, dir, fsys, "copy")
 		wipeItem(t, fsys, 4)
 		copyDir(t, fsys, dir, fsys, "passed")
-		answers(t, fsys, "verify passed", exitCorrupt, "The queue also opens as it is")
+		answers(t, fsys, "verify passed", exitCorrupt, "The program also starts as it is")
 		require.Equal(t, "item2 damaged4 item5 new", mailed(t, fsys, "passed", c))
 
 		copyDir(t, fsys, dir, fsys, "repaired")
@@ -162,12 +162,13 @@ func TestEachAdviceForADamagedQueueHolds(t *testing.T) {
 		require.Equal(t, "item2 item4 item5 new", mailed(t, fsys, "repaired", c))
 
 		require.NoError(t, fsys.Remove("log/FRONT"))
-		answers(t, fsys, "verify log", exitCorrupt, "the queue does not open")
+		answers(t, fsys, "verify log", exitCorrupt, "the program does not start")
 		answers(t, fsys, "recover log out", exitCorrupt, "")
 		for _, flag := range []string{"-renumber", "-keep-to-gap", "-from 5"} {
 			answers(t, fsys, "import out new "+flag, exitError, "this is a queue")
 		}
 		answers(t, fsys, "import out new", exitSound, "lacks 1 item")
+		answers(t, fsys, "verify new", exitCorrupt, "the log lacks 1 item")
 		store := t.TempDir()
 		answers(t, fsys, "archive new "+store, exitSound, "")
 		if c != nil {

@@ -41,9 +41,11 @@ If repair is interrupted, run it again too. -from has these limits:
     then loses that mark, all records come back. But only "walctl recover" and
     "walctl import" make a whole log of them.
 
-If durable records stay lost, repair prints which records a point-in-time recovery
-would give up. That recovery ends the log before the first damage. It needs
--accept-loss with exactly the range that was printed, and one of these:
+If durable records stay lost, repair prints what you can still do. It prints no command
+that loses more than a start of the program would, or whose result the program refuses.
+
+A point-in-time recovery ends the log before the first damage. It needs -accept-loss
+with exactly the range that repair has printed, and one of these:
 
   -reuse-lsns     new records get the LSNs of the lost ones. Use it if no snapshot,
                   replica or consumer refers to the lost records
@@ -52,18 +54,20 @@ would give up. That recovery ends the log before the first damage. It needs
 
 Run "walctl recover" before that. It saves the records after the damage too.
 
-A state machine keeps its state before the damage. repair refuses -accept-loss if no
-whole state would be left, as after damage to the snapshot. For a machine in a set of
-streams, also pass -stream.
+The log is then marked as restored. A raft node may have lost its vote, so it refuses
+that log until its option AcceptRestored is set.
 
-repair refuses -accept-loss for a queue, which loses only its damaged items without it.
+repair refuses -accept-loss if the owner of the log would refuse the result, as a state
+machine does after damage to its snapshot. For a machine in a set of streams, also pass
+-stream. repair refuses -accept-loss for a queue and for a collector's storage, which
+lose only their damaged items without it.
 
 repair refuses -accept-loss for a whole set, because that would undo the later
 truncations of all streams. "walctl recover" and "walctl import" keep all that can be
 read. If a set has no copy of a change, Open refuses it. -accept-lost-changes then lets
 it open again. After that, any stream may lack records or have truncated ones again, and
-a raft node must not go on under its old identity. The exit code is then 0. The flag
-changes nothing while "walctl recover" would save more.
+the set is marked as restored. repair prints what each stream has, and exits with 0. The
+flag changes nothing while "walctl recover" would save more.
 
 The exit code is 0 if the log is whole now, or as a crash leaves it, and 2 if not.`,
 	examples: []example{

@@ -100,10 +100,12 @@ func TestLossMustBeAccepted(t *testing.T) {
 	before := fsys.Hash()
 	r := walctl(fsys, "", "repair", dir)
 	require.Equal(t, 2, r.exit)
-	require.Contains(t, r.out, "\nBefore the first damage, the log has records 1 to 2\nTo end it there: walctl repair -accept-loss 3-6 -reuse-lsns log\n")
+	require.Contains(t, r.out, "\nBefore the first damage, the log has records 1 to 2\n")
+	require.Contains(t, r.out, "repeat this command with -accept-loss 3-6 and -reuse-lsns")
+	require.NotContains(t, r.out, "walctl repair -accept-loss", "a start would keep records 5 and 6")
 	for flags, says := range map[string]string{
 		"-accept-loss 3-6":              "needs either -reuse-lsns or -drop-all",
-		"-accept-loss 3-5 -reuse-lsns":  "would give up 3-6: no record was given up",
+		"-accept-loss 3-5 -reuse-lsns":  "no record was given up: -accept-loss is 3-5, but the recovery would give up 3-6",
 		"-accept-loss 3- -drop-all":     "would give up 3-6",
 		"-accept-loss three -drop-all":  "no range of LSNs",
 		"-reuse-lsns":                   "need -accept-loss",

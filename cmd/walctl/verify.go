@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"flag"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/picture"
@@ -39,10 +40,11 @@ if there are any, or if Open refuses the set. Only this needs -keys. Without the
 verify checks all checksums, and says that it has not checked the streams. In a set of
 etcdraft groups, verify checks the snapshot files too.
 
-If the log or a stream has a state machine, the verdict is also corrupt if it lacks a
-part of the snapshot, or the records after that.
+The verdict is also corrupt if the owner of the log would refuse it. For example, a state
+machine lacks a part of its snapshot, or a stream has lost its name.
 
-A queue passes most damage. The verdict is still corrupt, and verify says if it opens.
+A queue and a collector's storage pass most damage. The verdict is still corrupt, and
+verify says if they open.
 
 After that, verify lists all damage in the order of the LSNs, and what Open would do.
 
@@ -67,7 +69,7 @@ corrupt.`,
 			if err := t.out.put(line); err != nil {
 				return exitError, err
 			}
-			return verdictExits[line.Verdict], printFindings(t.out, v)
+			return verdictExits[line.Verdict], printFindings(t.ctx, t.out, v)
 		}
 	},
 }
@@ -82,7 +84,7 @@ var verdictExits = map[verify.Verdict]int{
 }
 
 // printFindings prints all that follows the verdict.
-func printFindings(out printer, v *verify.Result) error {
+func printFindings(ctx context.Context, out printer, v *verify.Result) error {
 	for _, gap := range v.Gaps {
 		if err := out.put(damageOf(gap)); err != nil {
 			return err
@@ -105,7 +107,7 @@ func printFindings(out printer, v *verify.Result) error {
 			}
 		}
 	}
-	advice, err := v.Advice()
+	advice, err := v.Advice(ctx)
 	printNotes(out, advice)
 	return err
 }

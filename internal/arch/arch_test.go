@@ -43,16 +43,17 @@ var diagram = []row{
 		"internal/codec internal/vfs recovery segment wal/streams"},
 	{"cmd/walctl/internal/transfer", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/progress cmd/walctl/internal/repair cmd/walctl/internal/stream cmd/walctl/internal/words " +
-		"internal/codec internal/kind internal/raftfile internal/streamop internal/vfs recovery segment wal wal/streams"},
+		"internal/archivefile internal/codec internal/kind internal/raftfile internal/streamop internal/vfs recovery segment wal " +
+		"wal/streams"},
 	{"cmd/walctl/internal/repair", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/verify cmd/walctl/internal/words internal/kind internal/machinefmt internal/owner internal/vfs " +
 		"recovery segment wal wal/streams"},
 	{"cmd/walctl/internal/verify", "cmd/walctl/internal/content cmd/walctl/internal/logdir cmd/walctl/internal/progress " +
-		"cmd/walctl/internal/words internal/archivefile internal/codec internal/human internal/kind internal/machinefmt " +
-		"internal/raftfile internal/vfs recovery segment wal wal/streams"},
+		"cmd/walctl/internal/words internal/archivefile internal/human internal/kind internal/machinefmt internal/raftfile " +
+		"internal/vfs recovery segment wal wal/streams"},
 	{"cmd/walctl/internal/content", "cmd/walctl/internal/keyring cmd/walctl/internal/logdir cmd/walctl/internal/words " +
-		"internal/codec internal/kind internal/machinefmt internal/queuefmt internal/raftfile internal/streamop internal/vfs " +
-		"recovery segment wal wal/queue wal/streams"},
+		"internal/archivefile internal/codec internal/kind internal/machinefmt internal/queuefmt internal/raftfile " +
+		"internal/streamop internal/vfs recovery segment wal wal/queue wal/streams"},
 	{"cmd/walctl/internal/keyring", "cmd/walctl/internal/decompress cmd/walctl/internal/logdir internal/codec recovery segment " +
 		"wal"},
 	{"cmd/walctl/internal/progress", "cmd/walctl/internal/logdir cmd/walctl/internal/words internal/vfs"},

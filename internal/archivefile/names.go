@@ -10,6 +10,7 @@ const (
 
 // Files in the directory of a log.
 const (
-	Restoring = "RESTORING" // exists while a restore runs, and after one that was interrupted
-	Restored  = ".restored" // says where a restored log came from
+	Restoring = "RESTORING"  // exists while a restore runs, and after one that was interrupted
+	Restored  = ".restored"  // says where a restored log came from
+	GivingUp  = ".giving-up" // exists while walctl gives up records, until it has marked the log as restored
 )

@@ -40,10 +40,11 @@ type Kind struct {
 	// What a loss means.
 	OnDamage  Policy
 	BlankMeta func(first segment.LSN) []byte // replaces the metas if all are damaged; nil: there is no such meta
-	LostMeta  string                         // says what it means if the newest meta is lost
-	HasVotes  bool                           // other nodes rely on the meta and on the newest records
 	Renumbers bool                           // the records may get other LSNs
+	Loses     string                         // says what else is lost with the newest records
+	LostMeta  string                         // says what it means if the newest meta is lost
 	Consent   string                         // says how to start the owner after a loss, if it then refuses
+	NewID     string                         // says what the owner needs if an import has given the log a new id
 	Restore   string                         // says what to do if no command leaves a log that the owner opens
 }
 
@@ -96,9 +97,9 @@ func OfFiles(names []string) *Kind {
 	return find(func(k *Kind) bool { return k.hasFile != nil && slices.ContainsFunc(names, k.hasFile) })
 }
 
-// OfGrant returns the kind whose owner passes that grant to wal.Open. For a tool with several grants, it is [Plain].
+// OfGrant returns the kind whose owner passes that grant to wal.Open. Without one, it is [Plain].
 func OfGrant(grant owner.Kinds) *Kind {
-	return find(func(k *Kind) bool { return k.Grant == grant })
+	return find(func(k *Kind) bool { return k.Grant == grant&^owner.Tool })
 }
 
 func find(matches func(*Kind) bool) *Kind {
@@ -119,7 +120,9 @@ func (k *Kind) isMeta(meta []byte) bool {
 }
 
 // Admits reports whether wal.Open lets a caller with that grant write to such a log.
-func (k *Kind) Admits(grant owner.Kinds) bool { return k.Grant&grant == k.Grant }
+func (k *Kind) Admits(grant owner.Kinds) bool {
+	return grant&owner.Tool != 0 || grant&k.Grant == k.Grant
+}
 
 // Oldest returns the oldest record that the owner needs, by its meta. It is 0 if the meta does not say.
 func (k *Kind) Oldest(meta []byte) segment.LSN {

@@ -19,7 +19,7 @@ var table = []*Kind{Plain, Set, Journal, Machine, Queue, etcdraft, hashiraft, pe
 var Plain = &Kind{
 	ID:        "plain",
 	Name:      "a plain log",
-	LostMeta:  "Its meta may be an old one, since a newer one may be lost. Do not start a raft node with it.",
+	LostMeta:  "The log may go back to an older meta. If that has the vote of a raft node, the node must join its group again as a new node.",
 	Renumbers: true,
 	Restore:   "Restore the log from a backup or an archive",
 }
@@ -42,8 +42,8 @@ var Set = &Kind{
 	check:      checkSet,
 
 	OnDamage: Replays,
-	HasVotes: true, // a stream may be a raft node
-	Consent:  "A raft node in the set then refuses to start. " + rejoin,
+	Loses:    "Any stream may lack records or its newest meta, or have truncated records again. A deleted stream may be back.",
+	Consent:  "A raft node in the set may lose its vote, and then refuses to start. " + rejoin,
 	Restore:  "Restore the set from a backup or an archive",
 }
 
@@ -72,8 +72,13 @@ var Journal = &Kind{
 	NoAppend:   "its records are writes to the logs beside it",
 	NoTruncate: "the logs beside it would lose records. It frees space itself",
 
-	OnDamage: Refuses,
-	Restore:  "Restore the journal together with all its logs from a backup",
+	OnDamage:  Refuses,
+	BlankMeta: func(segment.LSN) []byte { return []byte(JournalPrefix + "1") },
+	Loses: "The logs beside it lose the records and metas that only the journal had, so verify each one afterwards. " +
+		"A log that was closed loses nothing. A raft node may lose its vote, and must then join its group again as a new node.",
+	NewID: "A log that was left open takes the new journal for a foreign one. That costs no record: once NEW is in place, " +
+		"use drop on the journal's root, or set the journal's Options.AcceptLoss for one start.",
+	Restore: "Restore the journal together with all its logs from a backup",
 }
 
 // Machine is the log of package machine.
@@ -149,8 +154,9 @@ const (
 
 	raftNoAppend   = "only raft may add entries"
 	raftNoTruncate = "other nodes rely on its entries. Raft drops them after a snapshot"
-	raftLostMeta   = "The raft node may lose its newest term and vote, and entries that other nodes rely on."
-	raftConsent    = "It then refuses to start. " + rejoin
+	raftLoses      = "The raft node loses entries that other nodes rely on."
+	raftLostMeta   = "The raft node may go back to an older meta, and so lose its newest term and vote."
+	raftConsent    = "The node refuses a log with such a loss. " + rejoin
 	raftRestore    = "Let the node join its group again as a new node. If no other node is left, restore a backup or an archive"
 )
 
@@ -165,8 +171,8 @@ var etcdraft = &Kind{
 
 	check: raftfile.CheckEntries,
 
+	Loses:    raftLoses,
 	LostMeta: raftLostMeta,
-	HasVotes: true,
 	Consent:  raftConsent,
 	Restore:  raftRestore,
 }
@@ -181,8 +187,8 @@ var hashiraft = &Kind{
 
 	check: checkImported,
 
+	Loses:    raftLoses,
 	LostMeta: raftLostMeta,
-	HasVotes: true,
 	Consent:  raftConsent,
 	Restore:  raftRestore,
 }

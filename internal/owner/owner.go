@@ -12,8 +12,8 @@ const (
 	Machines
 	Queues
 
-	// Tool is the grant of walctl, which asks package kind what it may do.
-	Tool = ^Kinds(0)
+	// Tool is the grant of walctl. It admits to every kind, since walctl asks package kind what it may do.
+	Tool
 )
 
 // Pass is embedded in wal.Options. So the option exists, and no user can set it.

@@ -78,7 +78,7 @@ func open(dir string, o Options) (s *Set, err error) {
 	o.Log.Codec = (*wal.Codec)(s.codec.ForSet())
 	o.Log.VisibleMeta = visibleMeta
 	o.Log.Hooks = s.keeper.hooks(o.Log.Hooks)
-	owner.Grant(&o.Log, owner.Sets)
+	owner.Grant(&o.Log, owner.Sets|owner.Granted(&o.Log)&owner.Tool)
 	s.log, err = wal.Open(dir, &o.Log)
 	if errors.Is(err, wal.ErrOwned) {
 		return nil, fmt.Errorf("%w: %w", ErrForeign, err)

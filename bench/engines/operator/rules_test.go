@@ -104,7 +104,11 @@ func (j *judge) start(c course) {
 	j.opens = j.plain.refusal == nil
 	j.safe(c, j.plain)
 	c.warnedBy = len(c.outputs)
-	if c.last().exit == 0 || asItIs.MatchString(c.last().text) && j.opens {
+	isAdvised := asItIs.MatchString(c.last().text)
+	if isAdvised && !j.opens {
+		j.broken(remedyOpens, c, "walctl advises a start, and the owner %v", j.plain)
+	}
+	if c.last().exit == 0 || isAdvised {
 		j.losses(c, j.plain)
 	}
 }
@@ -126,7 +130,8 @@ func (j *judge) result(c course, exit int) {
 	}
 	waitsForName := errors.Is(got.refusal, errNameless) && strings.Contains(c.warnings(), lostAndFound)
 	waitsForCommand := acceptChanges.MatchString(c.warnings()) && acceptChanges.MatchString(c.last().text)
-	if got.refusal != nil && !waitsForName && !waitsForCommand {
+	waitsForRestore := stoppedShard.MatchString(c.warnings()) && stoppedShardError.MatchString(fmt.Sprint(got.refusal))
+	if got.refusal != nil && !waitsForName && !waitsForCommand && !waitsForRestore {
 		j.broken(remedyOpens, c, "the owner %v", got)
 	}
 	j.losses(c, got)

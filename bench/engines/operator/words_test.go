@@ -34,6 +34,9 @@ var (
 	verifyNew = regexp.MustCompile(`walctl verify (NEW|` + newDir + `)`)
 	// This consent is a command, which the operator runs next.
 	acceptChanges = regexp.MustCompile(`walctl repair -accept-lost-changes`)
+	// The set opens after this warning, and its machine has that error.
+	stoppedShard      = regexp.MustCompile(`state machines lack records, and may not open .*"shard"`)
+	stoppedShardError = regexp.MustCompile(`^machine: open shard: `)
 	// The operator does this by hand.
 	copySnapshots = regexp.MustCompile(`copy snapshot-\* from`)
 
@@ -43,7 +46,7 @@ var (
 	// These say it too, until the operator accepts a loss.
 	whole = regexp.MustCompile(`(?m)^(sound:|degraded:|the log is whole)`)
 	// This advises a start without a remedy.
-	asItIs = regexp.MustCompile(`opens as it is`)
+	asItIs = regexp.MustCompile(`starts as it is`)
 	// This says that only a backup helps.
 	restoreBackup = regexp.MustCompile(`(?i)\brestore\b.*\bbackup\b`)
 
@@ -59,7 +62,7 @@ const span = `(?:records? (\d+)(?: to (\d+))?|no records)`
 // The statements of a loss. The groups of each are the stream, the first LSN and the last one.
 var (
 	lostSpans = []*regexp.Regexp{
-		regexp.MustCompile(`(?:missing:|and with them) ()` + span),
+		regexp.MustCompile(`(?:missing:|and with them|may also hide) ()` + span),
 		regexp.MustCompile(`lost in stream "(.+?)": ` + span),
 		regexp.MustCompile(`^\$ walctl repair (?:-stream (\S+) )?-accept-loss (\d+)-(\d+)`),
 	}

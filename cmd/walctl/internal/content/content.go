@@ -4,12 +4,18 @@ package content
 
 import (
 	"context"
+	"fmt"
+	"io"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/archivefile"
 	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/kind"
+	"github.com/tidemark/tidemark/internal/raftfile"
 	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/segment"
 )
 
 // Log is a directory, and the keys to its records.
@@ -21,54 +27,99 @@ type Log struct {
 // VisibleMeta returns the part of the meta in force that needs no key.
 func VisibleMeta(plan *recovery.Plan) []byte { return codec.Visible(plan.MetaCodec, plan.Meta) }
 
-// OldestMeta returns the first meta that can be read. It is zero if a record certainly precedes it.
+// MetaOf returns the meta in force, as it is stored.
+func MetaOf(plan *recovery.Plan) recovery.Piece {
+	return recovery.Piece{Kind: recovery.PieceMeta, Data: plan.Meta, Codec: plan.MetaCodec}
+}
+
+// OldestMeta returns the first meta that can be read. If a record certainly precedes it, the result is that record,
+// without its data. If the log has neither, the result is a gap.
 func OldestMeta(ctx context.Context, dir logdir.Dir) recovery.Piece {
 	damaged := false
 	for p, err := range recovery.Rescue(dir.Config()) {
 		switch {
 		case err != nil || ctx.Err() != nil || p.Kind == recovery.PieceRecord && !damaged:
-			return recovery.Piece{}
+			return recovery.Piece{Kind: recovery.PieceRecord}
 		case p.Kind == recovery.PieceMeta:
 			return recovery.Piece{Kind: p.Kind, Data: append([]byte{}, p.Data...), Codec: p.Codec}
 		}
 		damaged = true
 	}
-	return recovery.Piece{}
+	return recovery.Piece{Kind: recovery.PieceGap}
 }
 
 // Kind returns the kind of the log, which may be damaged. plan may be nil.
 func (l Log) Kind(ctx context.Context, plan *recovery.Plan) *kind.Kind {
 	if plan != nil {
-		k := l.KindOf(recovery.Piece{Kind: recovery.PieceMeta, Data: plan.Meta, Codec: plan.MetaCodec})
-		if k != kind.Plain {
+		if k := kind.Of(l.TellingMeta(MetaOf(plan))); k != kind.Plain {
 			return k
 		}
 		if plan.Refusal() == nil {
 			return kind.OfPlan(plan)
 		}
 	}
-	if meta := OldestMeta(ctx, l.Dir); meta.Data != nil {
-		return l.KindOf(meta)
+	if meta := OldestMeta(ctx, l.Dir); meta.Kind != recovery.PieceGap {
+		return kind.Of(l.TellingMeta(meta))
 	}
 	names, _ := l.FS.List(l.Path) // the command reports that error when it reads the log
 	return kind.OfFiles(names)
 }
 
-// KindOf returns the kind of a meta as it is stored. Adapters up to 227d60c6 encrypt their names, so it tries the keys too.
-func (l Log) KindOf(meta recovery.Piece) *kind.Kind {
-	k := kind.OfPiece(meta)
-	if k != kind.Plain || meta.Codec == 0 || l.Keys == nil {
-		return k
+// TellingMeta returns the part of a stored meta that tells its kind. Adapters up to 227d60c6 encrypt all of it.
+func (l Log) TellingMeta(meta recovery.Piece) []byte {
+	visible := codec.Visible(meta.Codec, meta.Data)
+	if len(visible) > 0 || meta.Codec == 0 || l.Keys == nil {
+		return visible
 	}
-	plain, _ := l.Keys.Codec().DecodePiece(meta) // without the key, it stays a plain log
-	return kind.Of(plain)
+	plain, _ := l.Keys.Codec().DecodePiece(meta) // without the key, it is the meta of a plain log
+	return plain
 }
 
-// OwnerRefusal returns an error if the owner of the log that plan describes does not open it, although wal.Open does.
-func OwnerRefusal(plan *recovery.Plan) error {
+// OwnerFinding returns an error if the owner refuses the log or finds it damaged, although plan has no damage.
+func (l Log) OwnerFinding(ctx context.Context, plan *recovery.Plan) (remedy string, err error) {
+	k := kind.OfPlan(plan)
+	isNew := plan.Meta == nil && plan.Report.Last == 0
+	if plan.Refusal() != nil || isNew || k.HasStreams { // only its streams show what a set has lost
+		return "", nil
+	}
 	meta := VisibleMeta(plan)
-	if kind.Of(meta).HasStreams { // only its streams show what is lost
+	if err := k.Check(meta, plan.Report.First, plan.Report.Last); err != nil {
+		return k.Restore + ".", err
+	}
+	if !k.KeepsLSNs() || !l.Has(archivefile.Restored) { // only an import fills gaps, and it leaves that file
+		return "", nil
+	}
+	if n := l.countEmpty(ctx, k.Oldest(meta)); n > 0 {
+		return "The program starts, and passes them. " + k.Restore + " to get them back.",
+			fmt.Errorf("the log lacks %s: an import has put empty records in their place", words.Count(n, "item"))
+	}
+	return "", nil
+}
+
+// countEmpty returns the number of empty records from that LSN on.
+func (l Log) countEmpty(ctx context.Context, from segment.LSN) (n int) {
+	for p, err := range recovery.Rescue(l.Config()) {
+		if err != nil || ctx.Err() != nil { // the examination has read the same bytes
+			break
+		}
+		if p.Kind == recovery.PieceRecord && p.LSN >= from && len(p.Data) == 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// OwnerWouldRefuse returns an error if the owner would not open a log with that meta, the records first to last, and
+// the other files of the directory.
+func (l Log) OwnerWouldRefuse(k *kind.Kind, meta []byte, first, last segment.LSN) error {
+	if err := k.Check(meta, first, last); err != nil {
+		return err
+	}
+	name, ok := raftfile.Named(meta)
+	if !ok {
 		return nil
 	}
-	return kind.Check(meta, plan.Report.First, plan.Report.Last)
+	file := OpenSnapshot(l.Config(), name)
+	defer file.Close()
+	return file.Verify(io.Discard)
 }

@@ -38,7 +38,9 @@ type Rotated struct {
 // Rotate ends the newest segment.
 func Rotate(log logdir.Dir) (Rotated, error) {
 	o := wal.Options{FS: log.FS, MustExist: true, Codec: keyring.AsStored}
-	owner.Grant(&o, owner.Tool) // a new segment does them no harm
+	front, _, _ := log.ReadFront() // Open reports that error
+	o.ReadOnly = front.Ended       // its newest segment has ended, and it stays a copy
+	owner.Grant(&o, owner.Tool)    // a new segment does them no harm
 	l, err := wal.Open(log.Path, &o)
 	if err != nil {
 		return Rotated{}, log.Explain(err)
@@ -50,7 +52,9 @@ func Rotate(log logdir.Dir) (Rotated, error) {
 		ended.Path = s.Path
 		ended.First = max(s.First, ended.First)
 	}
-	err = l.Rotate()
+	if !o.ReadOnly {
+		err = l.Rotate()
+	}
 	return ended, errors.Join(err, l.Close())
 }
 

@@ -1,8 +1,10 @@
 package repair
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
@@ -21,7 +23,7 @@ const timelineAdvice = "If an archive has the lost records, archiving stops. " +
 	"Set Options.NewTimeline or -new-timeline to the number in its error."
 
 // giveUp makes a point-in-time recovery if the accepted range is the one that it costs.
-func (r *repairer) giveUp() (Result, error) {
+func (r *repairer) giveUp(ctx context.Context) (Result, error) {
 	plan, err := recovery.Examine(r.cfg)
 	if err != nil {
 		return Result{}, err
@@ -33,55 +35,80 @@ func (r *repairer) giveUp() (Result, error) {
 	if err != nil {
 		return Result{}, fmt.Errorf("repair: -accept-loss: %w", err)
 	}
-	loss, err := verify.FindLoss(r.cfg)
-	switch {
-	case err != nil:
+	loss, err := verify.FindLoss(ctx, r.log, r.cfg)
+	if err != nil {
 		return Result{}, err
-	case loss.IsQueue():
-		return Result{}, errors.New("repair: in a queue, -accept-loss would give up sound items too: see \"walctl verify\"")
-	case accepted != loss.Range:
-		return Result{}, fmt.Errorf("repair: -accept-loss is %s, but the recovery would give up %s: no record was given up",
-			r.opts.AcceptLoss, loss.Range)
-	case r.opts.DropAll && accepted.Last == recovery.Unknown:
-		return Result{}, errors.New("repair: -drop-all: nothing says which LSN was the last one; use -reuse-lsns")
-	case loss.RuinsMachine():
-		return Result{}, errors.New("repair: no record was given up. " + loss.MachineAdvice())
-	case r.opts.DropAll && loss.DropAllRuinsMachine():
-		return Result{}, errors.New("repair: -drop-all would delete the whole state of the machine; use -reuse-lsns")
+	}
+	if err := r.checkLoss(loss, accepted); err != nil {
+		return Result{}, fmt.Errorf("repair: no record was given up: %w", err)
 	}
 	o := wal.Options{FS: r.log.FS, MustExist: true, Recovery: wal.PointInTime, ReuseLSNs: r.opts.ReuseLSNs, Codec: keyring.AsStored}
 	if r.opts.DropAll {
 		o.CoveredLSN = accepted.Last
 	}
-	owner.Grant(&o, owner.Tool)
-	log, err := wal.Open(r.log.Path, &o)
-	if err != nil {
-		return Result{}, err
+	owner.Grant(&o, owner.Tool|loss.Kind.Grant)
+	result := Result{Whole: true, Advice: loss.Consequences()}
+	if loss.Kind != kind.Plain {
+		result.Advice = append(result.Advice, timelineAdvice)
 	}
-	result := Result{Whole: true, Summary: "the log has " + words.Span(log.FirstLSN(), log.LastLSN())}
-	if loss.HasMachine() {
-		result.Advice = []string{timelineAdvice}
+	err = r.log.GiveUp(func() error {
+		log, err := wal.Open(r.log.Path, &o)
+		if err != nil {
+			return err
+		}
+		result.Summary = summaryOf(log)
+		return log.Close()
+	})
+	return result, err
+}
+
+// checkLoss returns an error unless the operator has named the loss, and the owner opens what is left.
+func (r *repairer) checkLoss(loss verify.Loss, accepted verify.Range) error {
+	refusal := loss.EndRefusal()
+	switch {
+	case refusal != nil:
+		return fmt.Errorf("%s has %s: %s. %s, or see what walctl verify says",
+			r.log.Path, loss.Kind.Name, words.Plain(refusal), loss.Kind.Restore)
+	case accepted != loss.Range:
+		return fmt.Errorf("-accept-loss is %s, but the recovery would give up %s", r.opts.AcceptLoss, loss.Range)
+	case r.opts.DropAll && accepted.Last == recovery.Unknown:
+		return errors.New("-drop-all: nothing says which LSN was the last one; use -reuse-lsns")
+	case r.opts.DropAll && loss.DropAllRefusal() != nil:
+		return fmt.Errorf("-drop-all would delete records that %s needs; use -reuse-lsns", loss.Kind.Name)
 	}
+	return nil
+}
+
+// summaryOf describes a log after a point-in-time recovery.
+func summaryOf(log *wal.Log) string {
+	summary := "the log has " + words.Span(log.Bounds())
 	if old := log.Recovery().Quarantined; len(old) > 0 {
-		result.Summary += fmt.Sprintf("; %s renamed to *%s, and can be deleted later",
-			words.Count(len(old), "file"), segment.QuarantinedExt)
+		summary += fmt.Sprintf("; %s renamed to *%s, and can be deleted later", words.Count(len(old), "file"), segment.QuarantinedExt)
 	}
-	return result, log.Close()
+	return summary
 }
 
 // giveUpInStream ends the stream of a machine before its damage, if the accepted range is what that costs.
-func (r *repairer) giveUpInStream() (Result, error) {
+func (r *repairer) giveUpInStream() (result Result, err error) {
 	var o streams.Options
-	owner.Grant(&o.Log, owner.Machines)
-	set, err := r.openSet(o)
-	if err != nil {
-		return Result{}, err
+	owner.Grant(&o.Log, owner.Tool|owner.Machines)
+	end := func() error {
+		set, err := r.openSet(o)
+		if err != nil {
+			return err
+		}
+		result, err = r.endMachine(set)
+		if err := errors.Join(err, set.Close()); err != nil {
+			return fmt.Errorf("repair: %w", err)
+		}
+		return nil
 	}
-	result, err := r.endMachine(set)
-	if err := errors.Join(err, set.Close()); err != nil {
-		return Result{}, fmt.Errorf("repair: %w", err)
+	if r.log.IsRestored() { // the other streams lose nothing here, but Open would take the mark away
+		err = r.log.GiveUp(end)
+	} else {
+		err = end()
 	}
-	return result, nil
+	return result, err
 }
 
 func (r *repairer) endMachine(set *streams.Set) (result Result, err error) {
@@ -107,33 +134,39 @@ func (r *repairer) endMachine(set *streams.Set) (result Result, err error) {
 	return Result{Whole: true, Summary: summary}, st.TruncateBack(end)
 }
 
-// giveUpChanges lets a set go on without the changes that it has lost.
-func (r *repairer) giveUpChanges() (Result, error) {
-	set, err := r.openSet(streams.Options{AcceptLoss: true})
-	if err != nil {
-		return Result{}, err
+// giveUpChanges lets a set go on without the changes that check has found lost.
+func (r *repairer) giveUpChanges(check *verify.SetCheck) (Result, error) {
+	o := streams.Options{AcceptLoss: true}
+	owner.Grant(&o.Log, owner.Tool)
+	result := Result{Accepted: true}
+	err := r.log.GiveUp(func() error {
+		set, err := r.openSet(o)
+		if err != nil {
+			return err
+		}
+		result.Summary = "the set opens again, without " + words.Count(set.Stats().LostChanges, "change")
+		for _, st := range set.Streams() {
+			result.Advice = append(result.Advice, fmt.Sprintf("stream %q has %s", st.Name(), words.Span(st.Bounds())))
+		}
+		return set.Close()
+	})
+	result.Advice = slices.Concat(result.Advice, check.Consequences(),
+		[]string{"To list those of these records that cannot be read: walctl verify " + words.Quoted(r.log.Path)})
+	return result, err
+}
+
+// checkKeys refuses keys that would encrypt a set, and so lock its program out.
+func (r *repairer) checkKeys() error {
+	front, _, err := r.log.ReadFront()
+	opensSet := r.opts.Stream != "" || r.opts.AcceptLostChanges
+	if err == nil && opensSet && r.log.Keys.HasKeys() && front.Codecs&segment.CodecEncrypted == 0 {
+		return fmt.Errorf("repair: %s is not encrypted: leave -keys out", r.log.Path)
 	}
-	result := Result{
-		Accepted: true,
-		Summary:  "the set opens again, without " + words.Count(set.Stats().LostChanges, "change"),
-		Advice: []string{
-			verify.LostChangesNote,
-			"To list the records that cannot be read: walctl verify " + words.Quoted(r.log.Path),
-		},
-	}
-	return result, set.Close()
+	return nil
 }
 
 // openSet opens the set for writing.
 func (r *repairer) openSet(o streams.Options) (*streams.Set, error) {
-	log, err := r.log.Survey()
-	if err != nil {
-		return nil, err
-	}
-	if r.log.Keys.HasKeys() && log.Front.Codecs&segment.CodecEncrypted == 0 {
-		// Open would encrypt it, and lock its program out.
-		return nil, fmt.Errorf("repair: %s is not encrypted: leave -keys out", r.log.Path)
-	}
 	set, err := r.log.OpenSet(o)
 	return set, r.log.Explain(err)
 }

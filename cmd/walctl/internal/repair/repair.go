@@ -90,12 +90,15 @@ func Run(ctx context.Context, log content.Log, o Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	if err := r.checkKeys(); err != nil {
+		return Result{}, err
+	}
 	var result Result
 	switch {
 	case o.Stream != "":
 		result, err = r.giveUpInStream()
 	case o.AcceptLoss != "":
-		result, err = r.giveUp()
+		result, err = r.giveUp(ctx)
 	default:
 		result, err = r.report(ctx, done.changes)
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
-	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/recovery"
 )
 
@@ -17,14 +16,14 @@ func (r *repairer) report(ctx context.Context, repairs int) (Result, error) {
 		return Result{}, err
 	}
 	result := Result{Whole: plan.Refusal() == nil}
-	ownerErr := content.OwnerRefusal(plan)
+	remedy, ownerErr := r.log.OwnerFinding(ctx, plan)
 	switch {
 	case !result.Whole && r.opts.DryRun && repairs > 0:
 		return Result{Summary: "the log is damaged; run repair without -n, which then says whether records stay lost"}, nil
 	case !result.Whole && !r.isSet:
-		return r.reportLoss()
+		return r.reportLoss(ctx)
 	case ownerErr != nil:
-		result = Result{Summary: ownerErr.Error(), Advice: []string{kind.OfPlan(plan).Restore + "."}}
+		result = Result{Summary: ownerErr.Error(), Advice: []string{remedy}}
 	case verify.HidesRecords(r.cfg, plan):
 		return Result{Summary: verify.SurplusSummary(plan), Advice: verify.SurplusAdvice(r.log.Path)}, nil
 	case plan.Report.Tail == recovery.TailAmbiguous:
@@ -36,7 +35,7 @@ func (r *repairer) report(ctx context.Context, repairs int) (Result, error) {
 		result.Summary = "the log is whole"
 	}
 	if r.isSet {
-		return r.reportSet(ctx, result)
+		return r.reportSet(ctx, plan, result)
 	}
 	var snapshot *content.SnapshotError
 	if result.Whole && errors.As(content.CheckSnapshot(r.cfg, plan), &snapshot) {
@@ -46,23 +45,20 @@ func (r *repairer) report(ctx context.Context, repairs int) (Result, error) {
 }
 
 // reportLoss is report for a log that is still damaged.
-func (r *repairer) reportLoss() (Result, error) {
-	loss, err := verify.FindLoss(r.cfg)
+func (r *repairer) reportLoss(ctx context.Context) (Result, error) {
+	loss, err := verify.FindLoss(ctx, r.log, r.cfg)
 	if err != nil {
 		return Result{}, err
 	}
-	result := Result{Summary: "durable records are lost", Advice: loss.AdviceAfterRepair(r.log.Path)}
-	if !loss.IsQueue() {
+	result := Result{Summary: loss.Summary(), Advice: loss.AdviceAfterRepair()}
+	if loss.EndRefusal() == nil {
 		result.Loss = loss.Range.String()
-	}
-	if loss.AllReadable {
-		result.Summary = "the log is still damaged, although every record can be read"
 	}
 	return result, nil
 }
 
 // reportSet is report for a set, with the result for its log. It gives up lost changes if the options say so.
-func (r *repairer) reportSet(ctx context.Context, ofLog Result) (Result, error) {
+func (r *repairer) reportSet(ctx context.Context, plan *recovery.Plan, ofLog Result) (Result, error) {
 	set, err := verify.CheckSet(ctx, r.log, r.cfg)
 	switch {
 	case r.log.Keys.CannotDecode(err) && !r.opts.AcceptLostChanges:
@@ -76,7 +72,7 @@ func (r *repairer) reportSet(ctx context.Context, ofLog Result) (Result, error) 
 	case ofLog.Whole && set.IsWhole():
 		return ofLog, nil
 	case set.HasLostChanges() && r.opts.AcceptLostChanges:
-		return r.giveUpChanges()
+		return r.giveUpChanges(set)
 	}
-	return Result{Summary: set.Summary(), Advice: set.Advice(r.log.Path)}, nil
+	return Result{Summary: set.Summary(), Advice: set.Advice(r.log.Path, plan)}, nil
 }

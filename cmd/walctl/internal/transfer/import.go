@@ -47,7 +47,8 @@ type Imported struct {
 	Cut     bool        `json:"cut,omitempty" doc:"true: IN was cut off, and -partial has accepted it"`
 	Empty   int         `json:"empty,omitempty" doc:"in a set of streams or a queue: empty records that stand for missing ones"`
 
-	Kind *kind.Kind `json:"-"`
+	Kind     *kind.Kind `json:"-"`
+	IsMarked bool       `json:"-"` // as restored
 }
 
 // Import makes a new log in dir from the stream at path. dir must be missing or empty. The log is durable when
@@ -73,6 +74,9 @@ func Import(ctx context.Context, path string, dir logdir.Dir, o ImportOptions) (
 	}
 	i := &importer{ctx: ctx, opts: o, kind: kind.Plain, out: builder{stage: stage, segmentSize: o.SegmentSize}}
 	err = i.makeLog(r, stage)
+	if err == nil && i.hasLost() {
+		err = stage.markRestored()
+	}
 	err = stage.finish(err)
 	if err != nil {
 		return Imported{}, fmt.Errorf("%s: %w", path, err)
@@ -119,18 +123,24 @@ func (i *importer) makeLog(r *stream.Reader, stage *staging) error {
 
 const recordsOnlyAdvice = "To make a log that only tools can read, pass -records-only"
 
+// hasLost reports whether the new log may lack the newest meta of the saved one, or any record but the oldest ones.
+func (i *importer) hasLost() bool {
+	return i.hadGap || i.cut || i.end != 0 || i.oldMeta && i.out.log.Meta() != nil
+}
+
 // result describes the new log. next is the LSN after the input.
 func (i *importer) result(dir string, next segment.LSN) Imported {
 	log := i.out.log
 	result := Imported{
-		Dir:     dir,
-		First:   log.FirstLSN(),
-		Last:    log.LastLSN(),
-		LeftOut: i.read - i.out.written,
-		OldMeta: i.oldMeta && log.Meta() != nil,
-		Cut:     i.cut,
-		Empty:   i.empty,
-		Kind:    i.kind,
+		Dir:      dir,
+		First:    log.FirstLSN(),
+		Last:     log.LastLSN(),
+		LeftOut:  i.read - i.out.written,
+		OldMeta:  i.oldMeta && log.Meta() != nil,
+		Cut:      i.cut,
+		Empty:    i.empty,
+		Kind:     i.kind,
+		IsMarked: i.hasLost(),
 	}
 	if i.opts.From < result.First {
 		result.Lacks = i.opts.From

@@ -32,6 +32,7 @@ type importer struct {
 	read    int         // records, with the empty ones
 	empty   int         // records that fill gaps
 	oldMeta bool        // there was a gap after the last meta
+	hadGap  bool        // the input lacks records that the options have asked for
 	cut     bool        // the input was cut off
 }
 

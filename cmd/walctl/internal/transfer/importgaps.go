@@ -16,6 +16,7 @@ const keepAdvice = "To keep the state before the first gap, pass -keep-to-gap"
 
 // takeGap decides what happens at a gap.
 func (i *importer) takeGap(p recovery.Piece) error {
+	i.hadGap = i.hadGap || p.Last >= max(p.LSN, i.opts.From)
 	if i.root != nil {
 		return i.fillSetGap(p)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/internal/archivefile"
 	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/raftfile"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -86,6 +87,11 @@ func (s *staging) declare(codecs segment.Codec, key segment.KeyID) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
+// markRestored marks the closed log in temp, so that a raft node refuses it.
+func (s *staging) markRestored() error {
+	return logdir.Dir{FS: stagingFS{s.fsys, s}, Path: s.temp}.MarkRestored()
+}
+
 // finish moves the log into dir if err is nil. Otherwise it removes all that import has made, and
 // returns err.
 func (s *staging) finish(err error) error {
@@ -113,6 +119,9 @@ func (s *staging) move() error {
 	for _, name := range names {
 		if _, isSegment := segment.ParseName(name); (isSegment || raftfile.IsName(name)) && err == nil {
 			err = s.fsys.RenameNew(filepath.Join(s.temp, name), filepath.Join(s.dir, name))
+		}
+		if name == archivefile.Restored && err == nil { // an interrupted run may have left one
+			err = s.fsys.Rename(filepath.Join(s.temp, name), filepath.Join(s.dir, name))
 		}
 	}
 	if err == nil {
@@ -155,7 +164,7 @@ func (s *staging) undoMove() {
 	if at := slices.IndexFunc(names, raftfile.IsName); at >= 0 && len(paths) > 0 {
 		paths = slices.Insert(paths, 0, filepath.Join(s.dir, names[at]))
 	}
-	for _, path := range paths {
+	for _, path := range append(paths, filepath.Join(s.dir, archivefile.Restored)) {
 		_ = s.fsys.Remove(path) // if it stays, import says that dir is not empty
 	}
 }

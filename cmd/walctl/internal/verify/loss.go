@@ -2,26 +2,28 @@ package verify
 
 import (
 	"bytes"
-	"fmt"
-	"slices"
+	"cmp"
+	"context"
+	"errors"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
-	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/kind"
-	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
 
-// Loss is what a point-in-time recovery of a damaged log would cost.
+// This file finds out what damage has cost, and what each remedy would leave. advice.go chooses among the remedies.
+
+// Loss is what is left of a damaged log.
 type Loss struct {
-	Range       Range // the records that it would give up
+	Kind        *kind.Kind
+	Range       Range // the records that a point-in-time recovery would give up
 	AllReadable bool  // every record can be read, so none needs to be given up
 
-	plan    *recovery.Plan
-	found   readable
-	passing *recovery.Plan // how the log opens as a queue; nil: it is none
+	log   content.Log
+	found readable
+	start *recovery.Plan // how the owner's wal.Open finds the log
+	ended *recovery.Plan // of the point-in-time recovery
 }
 
 // readable sums up what a Rescue has found.
@@ -29,23 +31,69 @@ type readable struct {
 	any        bool        // there is something, or something is lost
 	next       segment.LSN // the LSN after the last record; 0: there is none
 	lost       int         // gaps with records
+	lastLost   segment.LSN // 0: no record is lost
 	endUnknown bool        // nothing says how many records are missing at the end
 
-	lastLost segment.LSN // 0: no record is lost
-	root     []byte      // the newest root of a machine; nil: the log has none
-	isQueue  bool
+	meta     recovery.Piece // the newest one; zero: there is none
+	metaLost bool           // a gap follows it, and may have had a newer one
+	gapPath  string         // the file of the last gap
+	hasHead  bool           // the start of a segment was read, which repeats any meta
+
+	hidden hidden
+}
+
+// hidden finds the whole records that an open log may be unable to read. A damaged start of a segment hides the
+// records of that segment, and where the one before it ends.
+type hidden struct {
+	first, last segment.LSN // of all such records; 0: there are none
+
+	path      string      // the file of the last record
+	fileFirst segment.LSN // its first record
+	headless  string      // the last file whose start is damaged
+}
+
+func (h *hidden) add(p recovery.Piece, next segment.LSN) {
+	switch {
+	case p.Kind == recovery.PieceGap && p.Offset <= segment.HeaderSize:
+		h.headless = p.Path
+		if h.path != "" {
+			h.hide(h.fileFirst, next-1)
+		}
+	case p.Kind == recovery.PieceRecord && p.Path != h.path:
+		h.path = p.Path
+		h.fileFirst = p.LSN
+	}
+	if p.Kind == recovery.PieceRecord && p.Path == h.headless {
+		h.hide(h.fileFirst, p.LSN)
+	}
+}
+
+func (h *hidden) hide(first, last segment.LSN) {
+	h.first = cmp.Or(h.first, first)
+	h.last = last
 }
 
 func (r *readable) add(p recovery.Piece) {
 	r.any = true
-	switch {
-	case p.Kind == recovery.PieceRecord:
+	r.hidden.add(p, r.next)
+	switch p.Kind {
+	case recovery.PieceRecord:
 		r.next = p.LSN + 1
-	case p.Kind == recovery.PieceMeta && kind.OfPiece(p) == kind.Machine:
-		r.root = bytes.Clone(codec.Visible(p.Codec, p.Data))
-	case p.Kind == recovery.PieceMeta && kind.OfPiece(p).OnDamage == kind.Passes:
-		r.isQueue = true
-	case p.Kind == recovery.PieceGap && p.Last >= p.LSN:
+		r.hasHead = r.hasHead || p.Path != r.gapPath
+		r.metaLost = r.metaLost && p.Path == r.gapPath
+	case recovery.PieceMeta:
+		r.meta = p
+		r.meta.Data = bytes.Clone(p.Data)
+		r.metaLost = false
+	case recovery.PieceGap:
+		r.addGap(p)
+	}
+}
+
+func (r *readable) addGap(p recovery.Piece) {
+	r.gapPath = p.Path
+	r.metaLost = true
+	if p.Last >= p.LSN {
 		r.lost++
 		r.lastLost = p.Last
 		r.endUnknown = r.endUnknown || p.Last == recovery.Unknown
@@ -57,144 +105,101 @@ func (r *readable) isAll(front segment.Front, expect segment.LSN) bool {
 	return r.lost == 0 && r.next > expect && r.next >= front.First
 }
 
+func (r *readable) hasMeta() bool { return r.meta.Kind == recovery.PieceMeta }
+
+// mayLackMeta reports whether the log has metas, and damage may hide the newest one.
+func (r *readable) mayLackMeta() bool { return r.hasMeta() && r.metaLost }
+
 // FindLoss reads all that is left of a damaged log.
-func FindLoss(cfg recovery.Config) (Loss, error) {
+func FindLoss(ctx context.Context, log content.Log, cfg recovery.Config) (Loss, error) {
 	var found readable
 	for p, err := range recovery.Rescue(cfg) {
-		if err != nil {
+		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return Loss{}, err
 		}
 		found.add(p)
 	}
-	return lossOf(cfg, found)
+	return lossOf(ctx, log, cfg, found)
 }
 
-// lossOf examines the log as a point-in-time recovery does. found is what Rescue finds.
-func lossOf(cfg recovery.Config, found readable) (Loss, error) {
-	expect := cfg.ExpectLSN
-	cfg.Mode = recovery.PointInTime
-	cfg.ExpectLSN = 0
-	plan, err := recovery.Examine(cfg)
+// lossOf examines the log as its owner does, and as a point-in-time recovery does. found is what Rescue finds.
+func lossOf(ctx context.Context, log content.Log, cfg recovery.Config, found readable) (l Loss, err error) {
+	l = Loss{Kind: kind.Of(log.TellingMeta(found.meta)), log: log, found: found}
+	l.ended, err = recovery.Examine(recovery.Config{FS: cfg.FS, Dir: cfg.Dir, Live: cfg.Live, Mode: recovery.PointInTime})
 	if err != nil {
 		return Loss{}, err
 	}
-	l := Loss{plan: plan, Range: Range{plan.Report.LostFrom, plan.Report.LostTo}, found: found,
-		AllReadable: found.isAll(plan.Front, expect)}
+	if !found.hasMeta() {
+		l.Kind = log.Kind(ctx, nil)
+	}
+	passes := l.Kind.OnDamage == kind.Passes
+	l.start, err = recovery.Examine(recovery.Config{FS: cfg.FS, Dir: cfg.Dir, Live: cfg.Live, PassDamage: passes})
+	if err != nil {
+		return Loss{}, err
+	}
+	report := l.ended.Report
+	l.AllReadable = found.isAll(l.ended.Front, cfg.ExpectLSN)
+	l.Range = Range{cmp.Or(report.LostFrom, report.Last+1), report.LostTo}
 	if l.Range.Last < l.Range.First || found.endUnknown {
 		l.Range.Last = recovery.Unknown
 	}
-	if found.isQueue {
-		l.passing, err = recovery.Examine(recovery.Config{FS: cfg.FS, Dir: cfg.Dir, Live: cfg.Live, PassDamage: true})
-	}
-	return l, err
+	return l, nil
 }
 
-// IsQueue reports whether the log is a queue.
-func (l Loss) IsQueue() bool { return l.found.isQueue }
-
-// HasMachine reports whether the log has a state machine.
-func (l Loss) HasMachine() bool { return l.found.root != nil }
-
-// RuinsMachine reports whether the log has a machine that cannot open after the recovery.
-func (l Loss) RuinsMachine() bool { return l.ruins(l.plan.Report.First, l.plan.Report.Last) }
-
-// DropAllRuinsMachine is RuinsMachine for a recovery that leaves no record, and goes on after the range.
-func (l Loss) DropAllRuinsMachine() bool { return l.ruins(l.Range.Last+1, l.Range.Last) }
-
-// ruins reports whether the log has a machine that cannot open if the recovery leaves the records first to last.
-// The recovery also takes the root back to the time of the damage.
-func (l Loss) ruins(first, last segment.LSN) bool {
-	return l.found.root != nil && kind.Machine.Check(content.VisibleMeta(l.plan), first, last) != nil
+// Summary says in a sentence what is left after a repair.
+func (l Loss) Summary() string {
+	switch {
+	case !l.AllReadable:
+		return "durable records are lost"
+	case l.found.mayLackMeta():
+		return lostMetaSummary
+	}
+	return "the log is still damaged, although every record can be read"
 }
 
-// fromAdvice comes before the directory of the log.
-const fromAdvice = "To take what is damaged from a backup or another copy: walctl repair -from COPY "
+const lostMetaSummary = "the log is damaged, and its newest meta may be lost"
 
-// adviceBeforeRepair names no range to give up, since a repair may make it smaller.
-func (l Loss) adviceBeforeRepair(dir string) []string {
-	lines, _ := l.remedies(dir)
-	return slices.Insert(lines, 0, "To repair what can be repaired without any loss: walctl repair "+words.Quoted(dir))
+// isOwnerUnknown reports whether the damage may have taken all metas, and with them the name of the log's owner.
+func (l Loss) isOwnerUnknown() bool {
+	return l.Kind == kind.Plain && !l.found.hasMeta() && !l.found.hasHead
 }
 
-// AdviceAfterRepair says what to do about the damage that a repair has left in dir.
-func (l Loss) AdviceAfterRepair(dir string) []string {
-	lines, mayGiveUp := l.remedies(dir)
-	if !mayGiveUp {
-		return lines
+// newestMeta returns the part of the newest readable meta that tells its kind.
+func (l Loss) newestMeta() []byte { return l.log.TellingMeta(l.found.meta) }
+
+// importRefusal returns why the owner would refuse a new log with the readable records from first on.
+func (l Loss) importRefusal(first segment.LSN) error {
+	last := max(l.found.next, first) - 1
+	if !l.found.endUnknown {
+		last = max(last, l.found.lastLost)
 	}
-	return append(lines, fmt.Sprintf("To end it there: walctl repair -accept-loss %s -reuse-lsns %s", l.Range, words.Quoted(dir)))
+	return l.log.OwnerWouldRefuse(l.Kind, l.newestMeta(), first, last)
 }
 
-// remedies says how to get records back. mayGiveUp is true if it also makes sense to end the log at the damage.
-func (l Loss) remedies(dir string) (lines []string, mayGiveUp bool) {
-	dir = words.Quoted(dir)
-	lines = append(lines, fromAdvice+dir, "To save every record that can be read: walctl recover "+dir+" OUT")
-	if l.found.isQueue {
-		return append(lines, l.queueAdvice()...), false
+// EndRefusal returns why the log must not end before the damage, or nil.
+func (l Loss) EndRefusal() error { return l.refusal(l.ended.Report.First, l.ended.Report.Last) }
+
+// DropAllRefusal is EndRefusal for a log that has no record left, and goes on after the range.
+func (l Loss) DropAllRefusal() error { return l.refusal(l.Range.Last+1, l.Range.Last) }
+
+var errPasses = errors.New("-accept-loss would give up sound items too, and a start loses only the damaged ones")
+
+// refusal judges a recovery that leaves the records first to last. It also takes the meta back to the time of the damage.
+func (l Loss) refusal(first, last segment.LSN) error {
+	if l.Kind.OnDamage == kind.Passes {
+		return errPasses
 	}
-	if l.keepsMachine() {
-		return append(lines, importAdvice), false
+	meta := l.log.TellingMeta(content.MetaOf(l.ended))
+	if l.ended.Meta == nil && l.Kind.BlankMeta != nil {
+		meta = l.Kind.BlankMeta(first)
 	}
-	if l.AllReadable && l.found.root == nil {
-		lines = append(lines, "No record is missing in OUT. To make a whole log of it: walctl import OUT NEW")
-	}
-	if l.RuinsMachine() {
-		return append(lines, l.MachineAdvice()), false
-	}
-	if l.storeMayCover() {
-		lines = append(lines, l.storeAdvice())
-	}
-	lines = append(lines, "Before the first damage, the log has "+words.Span(l.plan.Report.First, l.plan.Report.Last))
-	return lines, true
+	return l.log.OwnerWouldRefuse(l.Kind, meta, first, last)
 }
 
-const importAdvice = "Nothing is lost: the state machine opens with a new log. After walctl recover: walctl import OUT NEW"
-
-// keepsMachine reports whether the log has a machine whose whole state a plain import keeps.
-func (l Loss) keepsMachine() bool {
-	return l.AllReadable && kind.Machine.Check(l.found.root, l.plan.Front.First, l.found.next-1) == nil
-}
-
-// MachineAdvice says what to do for a machine that the recovery would ruin.
-func (l Loss) MachineAdvice() string {
-	if l.storeMayCover() {
-		return l.storeAdvice() + ". Otherwise restore a backup or an archive"
+// endLosesMeta reports whether the point-in-time recovery may take the meta back.
+func (l Loss) endLosesMeta() bool {
+	if !l.found.hasMeta() {
+		return l.isOwnerUnknown()
 	}
-	if l.keepsMachine() {
-		return importAdvice
-	}
-	root, err := machinefmt.ParseRoot(l.found.root)
-	if err == nil && l.found.lastLost <= root.Covered && root.Covered+1 >= l.plan.Front.First {
-		return fmt.Sprintf("Nothing is lost: the snapshot covers the damage. After walctl recover: walctl import -from %d OUT NEW",
-			root.Covered+1)
-	}
-	return "The state machine has no whole state before the damage. " + kind.Machine.Restore
-}
-
-// storeMayCover reports whether the log has a machine with a store, which may have saved the lost records.
-func (l Loss) storeMayCover() bool {
-	root, _ := machinefmt.ParseRoot(l.found.root) // an error leaves no kind
-	return root.Kind == machinefmt.InStore && l.found.lastLost != 0 && !l.found.endUnknown
-}
-
-func (l Loss) storeAdvice() string {
-	return fmt.Sprintf("If the machine's store has saved LSN %d, nothing is lost. "+
-		"After walctl recover: walctl import -from %d OUT NEW", l.found.lastLost, l.found.lastLost+1)
-}
-
-// queueAdvice says what is left to do for a damaged queue, after the advice for any log.
-func (l Loss) queueAdvice() []string {
-	lines := []string{"To make a sound queue of OUT, with the same IDs and consumers: walctl import OUT NEW"}
-	if err := l.passing.Refusal(); err != nil {
-		return append(lines, "As it is, the queue does not open: "+words.Plain(err))
-	}
-	lines = append(lines,
-		"The queue also opens as it is. Its consumers then pass the damaged items for good, so try a repair first.")
-	if l.passing.Report.MetaUnknown {
-		lines = append(lines, kind.Queue.LostMeta)
-	}
-	if l.passing.Report.EndUnknown {
-		lines = append(lines, fmt.Sprintf("Items after %d may be lost uncounted, and new items get their IDs.", l.passing.Report.Last))
-	}
-	return lines
+	return l.found.metaLost || !bytes.Equal(l.found.meta.Data, l.ended.Meta)
 }

@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -50,7 +51,7 @@ func (v *Result) noteOthers(n *Notes) error {
 	}
 	isKnown := func(name string) bool {
 		isSet := v.Set != nil || v.unchecked != nil
-		return name == archivefile.Restored || raftfile.IsName(name) || isSet && raftfile.IsGroupName(name)
+		return name == archivefile.Restored || name == archivefile.GivingUp || raftfile.IsName(name) || isSet && raftfile.IsGroupName(name)
 	}
 	if strays := slices.DeleteFunc(slices.Clone(v.Plan.Report.Strays), isKnown); len(strays) > 0 {
 		n.addf("Not part of the log: %s", strings.Join(strays, " "))
@@ -59,7 +60,7 @@ func (v *Result) noteOthers(n *Notes) error {
 }
 
 // Advice says what Open would do, and what the operator can do. After an error it returns the notes so far.
-func (v *Result) Advice() (n Notes, err error) {
+func (v *Result) Advice(ctx context.Context) (n Notes, err error) {
 	dir := words.Quoted(v.cfg.Dir)
 	switch {
 	case v.Plan == nil:
@@ -70,9 +71,9 @@ func (v *Result) Advice() (n Notes, err error) {
 		if v.IsDamaged() {
 			n.addf("First, to repair what can be repaired without any loss: walctl repair %s", dir)
 		}
-		n = append(n, v.Set.Advice(v.cfg.Dir)...)
+		n = append(n, v.Set.Advice(v.cfg.Dir, v.Plan)...)
 	case v.Plan.Refusal() != nil:
-		err = v.noteRefusal(&n)
+		err = v.noteRefusal(ctx, &n)
 	default:
 		v.noteContent(&n)
 		v.noteCut(&n)
@@ -89,7 +90,10 @@ func (v *Result) Advice() (n Notes, err error) {
 // noteContent is about what a log holds whose own files are in order.
 func (v *Result) noteContent(n *Notes) {
 	if v.OwnerErr != nil {
-		n.addf("%s.", kind.OfPlan(v.Plan).Restore)
+		n.addf("%s", v.ownerRemedy)
+	}
+	if v.log.IsRestored() || v.log.IsGivingUp() {
+		n.addf("The log was restored, or has given up records. If it has a raft node, that refuses it without the option AcceptRestored.")
 	}
 	if v.snapshot != nil {
 		n.addf("%s", v.snapshot.Advice())
@@ -117,16 +121,10 @@ func (v *Result) noteCut(n *Notes) {
 }
 
 // noteRefusal says whether Open refuses a corrupt log, and what can be done.
-func (v *Result) noteRefusal(n *Notes) error {
+func (v *Result) noteRefusal(ctx context.Context, n *Notes) error {
 	if !v.found.any {
-		n.addf("Open refuses this directory and changes nothing. If a log was here, nothing is left of it.")
+		n.addf("Open refuses this directory and changes nothing. If a log was here, nothing is left of it. %s.", kind.Plain.Restore)
 		return nil
-	}
-	quick := v.cfg
-	quick.Full = false
-	plan, err := recovery.Examine(quick)
-	if err != nil {
-		return err
 	}
 	if v.cfg.ExpectLSN > v.Plan.Report.Last {
 		whole := v.cfg
@@ -137,18 +135,19 @@ func (v *Result) noteRefusal(n *Notes) error {
 			return err
 		}
 	}
-	switch {
-	case v.found.isQueue: // its advice says whether it opens
-	case plan.Refusal() != nil:
-		n.addf("Open refuses this log and changes nothing: %s", words.Plain(plan.Refusal()))
-	case v.found.root != nil:
-		n.addf("The state machine does not open if it needs a damaged record.")
+	loss, err := lossOf(ctx, v.log, v.cfg, v.found)
+	if err != nil {
+		return err
+	}
+	switch refusal := loss.start.Refusal(); {
+	case loss.Kind.OnDamage == kind.Passes: // its advice says whether it opens
+	case refusal != nil:
+		n.addf("Open refuses this log and changes nothing: %s", words.Plain(refusal))
+	case loss.Kind.OnDamage != kind.Opens:
+		n.addf("The log has %s, which does not open if it needs a damaged record.", loss.Kind.Name)
 	default:
 		n.addf("Open succeeds, because the damage is older than the part that it checks. Reading the damaged records fails.")
 	}
-	loss, err := lossOf(v.cfg, v.found)
-	if err == nil {
-		*n = append(*n, loss.adviceBeforeRepair(v.cfg.Dir)...)
-	}
-	return err
+	*n = append(*n, loss.adviceBeforeRepair()...)
+	return nil
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
@@ -29,6 +31,8 @@ type SetCheck struct {
 
 	snapshots []string // advice for each snapshot file of a raft group that is damaged or missing
 	machines  []string // advice for each machine that lacks records
+	stopped   []string // the names of these machines, in quotes
+	nameless  []string // the names that the set has given to streams that have lost their own
 }
 
 // Cost is a range of records of a stream that cannot be read.
@@ -57,6 +61,9 @@ func CheckSet(ctx context.Context, log content.Log, cfg recovery.Config) (*SetCh
 	}
 	defer set.Close()
 	c.stats = set.Stats()
+	for _, st := range set.Nameless() {
+		c.nameless = append(c.nameless, st.Name())
+	}
 	for _, st := range set.Streams() {
 		if err := c.checkStream(ctx, cfg, st); err != nil {
 			return nil, err
@@ -99,16 +106,18 @@ func (c *SetCheck) checkMachine(dir string, st *streams.Stream, lastLost segment
 		return
 	}
 	end, err := content.LastWhole(st)
-	advice := fmt.Sprintf("to keep the machine's state before the damage: "+
-		"walctl repair -stream %s -accept-loss %d-%d -reuse-lsns %s",
-		words.Quoted(st.Name()), end+1, st.LastLSN(), words.Quoted(dir))
+	flags := fmt.Sprintf("-stream %s -accept-loss %d-%d -reuse-lsns", words.Quoted(st.Name()), end+1, st.LastLSN())
+	advice := fmt.Sprintf("to keep the machine's state before the damage: walctl repair %s %s", flags, words.Quoted(dir))
+	lastResort := fmt.Sprintf("%s, or repair with the flags %s, which keeps the state before the damage.", kind.Machine.Restore, flags)
 	if err != nil {
 		advice = fmt.Sprintf("%s. %s.", words.Plain(err), kind.Machine.Restore)
+		lastResort = advice
 	}
 	if root.Kind == machinefmt.InStore {
-		advice = fmt.Sprintf("if its store has saved LSN %d, the machine opens, and nothing is lost. Otherwise, %s",
-			lastLost, advice)
+		advice = fmt.Sprintf("start the machine first. If its store has saved LSN %d, it opens, and nothing is lost. "+
+			"Otherwise: %s", lastLost, lastResort)
 	}
+	c.stopped = append(c.stopped, strconv.Quote(st.Name()))
 	c.machines = append(c.machines, fmt.Sprintf("Stream %q: %s", st.Name(), advice))
 }
 
@@ -133,7 +142,7 @@ func hidesRecords(ctx context.Context, cfg recovery.Config, log *wal.Log) bool {
 
 // IsWhole reports whether the set opens and every record and snapshot can be read.
 func (c *SetCheck) IsWhole() bool {
-	return c.refusal == nil && c.lost == 0 && c.snapshots == nil && c.machines == nil
+	return c.refusal == nil && c.lost == 0 && c.snapshots == nil && c.machines == nil && c.nameless == nil
 }
 
 // HasLostChanges reports whether the set opens only without some changes, and no rescue would save more.
@@ -152,13 +161,30 @@ func (c *SetCheck) Summary() string {
 		return fmt.Sprintf("%s cannot be opened", words.Count(len(c.machines), "state machine"))
 	case c.snapshots != nil:
 		return fmt.Sprintf("%s of raft groups cannot be read", words.Count(len(c.snapshots), "snapshot"))
+	case c.nameless != nil:
+		return fmt.Sprintf("the name of %s is lost", words.Count(len(c.nameless), "stream"))
 	}
-	return "the log is damaged, but no stream has lost anything"
+	return "the log is damaged, but all records that the streams still have can be read"
 }
 
-// LostChangesNote says what it means to go on without the lost changes of a set.
-const LostChangesNote = "Any stream may lack records or its newest meta, or have truncated records again. " +
-	"A deleted stream may be back. A raft node must not go on under its old identity."
+// Consequences says what it means to go on without the lost changes.
+func (c *SetCheck) Consequences() []string {
+	lines := append([]string{kind.Set.Loses}, c.namelessAdvice()...)
+	if c.stopped != nil {
+		lines = append(lines, fmt.Sprintf("These state machines lack records, and may not open until you restore them or give up more: %s. "+
+			"Afterwards, verify says how.", strings.Join(c.stopped, " ")))
+	}
+	return append(lines, kind.Set.Consent)
+}
+
+func (c *SetCheck) namelessAdvice() []string {
+	if c.nameless == nil {
+		return nil
+	}
+	return []string{fmt.Sprintf("Streams without their names: %s. An empty one stands for streams that may be gone altogether. "+
+		"Until the program deletes them, the set gets no new state machine or raft node. %s, or see "+
+		"\"A shard that has lost its name\" in docs/library/machine.md.", strings.Join(c.nameless, " "), kind.Set.Restore)}
+}
 
 // RescueSteps names the commands that keep all that can be read of the set in dir.
 func RescueSteps(dir string) string {
@@ -166,24 +192,31 @@ func RescueSteps(dir string) string {
 		"Then walctl verify NEW says what the streams have lost"
 }
 
-// Advice says what Open does with the damaged set in dir, and what the operator can do.
-func (c *SetCheck) Advice(dir string) []string {
-	if c.refusal == nil && c.lost == 0 && !c.IsWhole() {
-		return slices.Concat(c.snapshots, c.machines)
+// Advice says what Open does with the set in dir, and what the operator can do. plan describes the set's log.
+func (c *SetCheck) Advice(dir string, plan *recovery.Plan) (lines []string) {
+	isDamaged := plan.Refusal() != nil
+	if isDamaged {
+		lines = append(lines, fromAdvice+words.Quoted(dir))
 	}
-	return slices.Concat([]string{fromAdvice + words.Quoted(dir)}, c.adviceForRecords(dir), c.snapshots, c.machines)
+	if isDamaged || c.refusal != nil || c.lost > 0 {
+		lines = append(lines, c.adviceForRecords(dir)...)
+	}
+	if c.refusal != nil { // the other findings are about a set that does not exist yet
+		return lines
+	}
+	return slices.Concat(lines, c.namelessAdvice(), c.snapshots, c.machines)
 }
 
 func (c *SetCheck) adviceForRecords(dir string) []string {
 	switch {
 	case c.HasLostChanges():
-		return []string{
-			fmt.Sprintf("Open can read no copy of %s, and one may be a truncation. "+
-				"If you have a backup or a replica, restore the set from that.", words.Count(c.stats.LostChanges, "change")),
-			"To go on without: walctl repair -accept-lost-changes " + words.Quoted(dir), LostChangesNote}
+		lost := fmt.Sprintf("Open can read no copy of %s, and one may be a truncation. "+
+			"If you have a backup or a replica, restore the set from that.", words.Count(c.stats.LostChanges, "change"))
+		return slices.Concat([]string{lost}, c.Consequences(), []string{"To go on without: walctl repair -accept-lost-changes " + words.Quoted(dir)})
 	case c.refusal != nil:
 		return []string{
 			"Open refuses this set and changes nothing: " + words.Plain(c.refusal),
+			"If you have a backup or a replica, restore the set from that.",
 			"To keep all that can be read: " + RescueSteps(dir) + ".",
 		}
 	case c.hidden:
@@ -194,6 +227,6 @@ func (c *SetCheck) adviceForRecords(dir string) []string {
 			"If their segment is gone, repair cannot help: walctl cat -stream reads them from a backup, " +
 			"and walctl restore takes them from an archive."}
 	}
-	return []string{"Open succeeds. The damage is in dead records, or in changes that a recap repeats. " +
-		"It goes away when the set drops these segments. Until then, walctl backup fails."}
+	return []string{"Open succeeds without the damaged records. They were dead, or a recap repeats them, or their loss was accepted. " +
+		"The damage goes away when the set drops these segments. Until then, a backup fails."}
 }

@@ -37,6 +37,8 @@ func (v *Result) Verdict() (verdict Verdict, why string) {
 		return Corrupt, "there are no segments, and FRONT is damaged or belongs to another program"
 	case v.isDamagedSet():
 		return Corrupt, v.Set.Summary()
+	case refused && v.found.lost == 0 && v.found.mayLackMeta():
+		return Corrupt, lostMetaSummary
 	case refused && v.found.lost == 0 && len(v.Repairs) > 0 && v.cfg.ExpectLSN <= r.Last:
 		return Corrupt, "files of the log are damaged or in disorder, but no record is lost: see \"walctl repair\""
 	case refused && v.found.isAll(v.Plan.Front, v.cfg.ExpectLSN):

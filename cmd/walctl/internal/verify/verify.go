@@ -30,15 +30,16 @@ type Result struct {
 	Repairs  []recovery.Repair
 	Gaps     []recovery.Piece
 	Set      *SetCheck // nil: the log is no set of streams, or that was not checked
-	OwnerErr error     // why the log's owner refuses it; nil: it does not
+	OwnerErr error     // why the log's owner refuses it, or finds it damaged; nil: it does neither
 
 	log content.Log
 	cfg recovery.Config
 
-	found     readable
-	halfCopy  bool                   // a segment ends in zeros where it had synced records
-	snapshot  *content.SnapshotError // nil: the meta names no snapshot file, or a sound one
-	unchecked error                  // why the streams of a set were not checked; nil: they were, or it is no set
+	found       readable
+	halfCopy    bool                   // a segment ends in zeros where it had synced records
+	snapshot    *content.SnapshotError // nil: the meta names no snapshot file, or a sound one
+	ownerRemedy string                 // for OwnerErr
+	unchecked   error                  // why the streams of a set were not checked; nil: they were, or it is no set
 
 	hidesRecords bool // see [HidesRecords]
 }
@@ -87,7 +88,7 @@ func (v *Result) examine(ctx context.Context, visit func(recovery.Piece)) error 
 	if v.IsDamaged() {
 		return v.findGaps(ctx, visit)
 	}
-	v.OwnerErr = content.OwnerRefusal(v.Plan)
+	v.ownerRemedy, v.OwnerErr = v.log.OwnerFinding(ctx, v.Plan)
 	err = content.CheckSnapshot(v.cfg, v.Plan)
 	if err != nil && !errors.As(err, &v.snapshot) {
 		v.Plan = nil

@@ -1,0 +1,238 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/kind"
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/journal"
+	"github.com/tidemark/tidemark/wal/streams"
+)
+
+// The test in bench/engines/operator obeys the advice for each damage, with the real adapters. These have the right
+// values of single cases.
+
+var printedLoss = regexp.MustCompile(`walctl (repair -accept-.*)`)
+
+// obey runs repair, and then the command that it prints to accept a loss. It returns the text before that command.
+func obey(t *testing.T, fsys vfs.FS, dir string) (warnings string) {
+	t.Helper()
+	out := walctl(fsys, "", "repair", dir).out
+	at := printedLoss.FindStringSubmatchIndex(out)
+	require.NotNil(t, at, out)
+	answers(t, fsys, out[at[2]:at[3]], exitSound, "")
+	return out[:at[0]]
+}
+
+// voter returns the closed log of a raft node. Its newest segment has the entries "five" and "six", and a vote between them.
+func voter(t *testing.T) *memfs.Mem {
+	fsys := memfs.NewMem()
+	inStillTime(t, func(t *testing.T) {
+		l := open(t, fsys)
+		setMeta(t, l, "hashiraft/1\nterm 1")
+		appendAll(t, l, "one", "two", "three", "four")
+		require.NoError(t, l.Rotate())
+		appendAll(t, l, "five")
+		setMeta(t, l, "hashiraft/1\nterm 2")
+		appendAll(t, l, "six")
+		require.NoError(t, l.Close())
+	})
+	return fsys
+}
+
+// startNode opens the log as a raft adapter does.
+func startNode(fsys vfs.FS, dir string) error {
+	l, err := wal.Open(dir, &wal.Options{FS: fsys, RefuseRestored: true})
+	if err != nil {
+		return err
+	}
+	return l.Close()
+}
+
+func TestAdviceWarnsOfALostVoteAndTheNodeWantsConsent(t *testing.T) {
+	fsys := voter(t)
+	spoil(t, fsys, "five")
+	warnings := obey(t, fsys, dir)
+	require.Contains(t, warnings, "lose its newest term and vote")
+	require.Contains(t, warnings, "AcceptRestored")
+	require.ErrorIs(t, startNode(fsys, dir), wal.ErrRestored)
+
+	answers(t, fsys, "rotate log", exitSound, "")
+	answers(t, fsys, "repair log", exitSound, "")
+	answers(t, fsys, "verify log", exitSound, "AcceptRestored")
+	require.ErrorIs(t, startNode(fsys, dir), wal.ErrRestored, "walctl is not the owner")
+
+	require.NoError(t, open(t, fsys).Close())
+	require.NoError(t, startNode(fsys, dir))
+}
+
+func TestNoCrashOfARepairLetsANodeForgetItsVote(t *testing.T) {
+	fsys := voter(t)
+	spoil(t, fsys, "five")
+	inStillTime(t, func(t *testing.T) {
+		giveUp := func(fsys vfs.FS) { answers(t, fsys, "repair -accept-loss 5-6 -reuse-lsns log", exitSound, "") }
+		for call, state := range statesOf(memfs.NewCrashFrom(fsys, 512), giveUp) {
+			state.Each(4, uint64(call), func(picks []int) bool {
+				image := state.Image(picks)
+				require.Error(t, startNode(image, dir), "the node has forgotten its vote after call %d:\n%s", call, state.Describe(picks))
+				if l, err := wal.Open(dir, &wal.Options{FS: image}); err == nil {
+					require.NoError(t, l.Close())
+					require.NoError(t, startNode(image, dir), "one consent is enough")
+				}
+				return true
+			})
+		}
+	})
+}
+
+func TestNoAdviceLosesMoreThanAStart(t *testing.T) {
+	for _, k := range kind.All() {
+		fsys := logOfKind(t, k, nil)
+		spoil(t, fsys, "three")
+		out := walctl(fsys, "", "repair", dir).out
+		needsAll := k == kind.Journal || k == kind.Machine
+		if k != kind.Set { // its records are no ops
+			require.Equal(t, needsAll, printedLoss.MatchString(out), "%s: %s", k.ID, out)
+		}
+	}
+}
+
+func TestLossThatTheOwnerWouldRefuseIsRefused(t *testing.T) {
+	for _, k := range kind.All() {
+		if k == kind.Plain || k == kind.Journal {
+			continue
+		}
+		fsys := logOfKind(t, k, nil)
+		remove(t, fsys, path(1)) // a log that ends before it has no meta
+		before := fsys.Hash()
+		require.Equal(t, exitError, walctl(fsys, "", "repair", "-accept-loss", "1-6", "-reuse-lsns", dir).exit, k.ID)
+		require.Equal(t, before, fsys.Hash())
+		require.NotRegexp(t, printedLoss, walctl(fsys, "", "repair", dir).out, k.ID)
+	}
+}
+
+func TestVerifyCallsNoLogSoundThatItsNodeRefuses(t *testing.T) {
+	fsys := raftNode(t)
+	answers(t, fsys, "verify log", exitSound, "")
+	l := open(t, fsys)
+	appendAll(t, l, "a line of an older walctl")
+	require.NoError(t, l.Close())
+	answers(t, fsys, "verify log", exitCorrupt, "the raft node needs the records")
+	answers(t, fsys, "repair log", exitCorrupt, "restore a backup")
+}
+
+func TestImportMarksOnlyALogThatHasLostSomething(t *testing.T) {
+	fsys := voter(t)
+	answers(t, fsys, "export log whole", exitSound, "")
+	spoil(t, fsys, "two")
+	answers(t, fsys, "recover log gap", exitCorrupt, "")
+	for line, want := range map[string]error{
+		"import whole new":            nil,
+		"import -from 3 gap new":      nil,
+		"import -to 5 whole new":      wal.ErrRestored,
+		"import -keep-to-gap gap new": wal.ErrRestored,
+	} {
+		fsys := fsys.Clone()
+		answers(t, fsys, line, exitSound, "")
+		require.ErrorIs(t, startNode(fsys, "new"), want, line)
+	}
+}
+
+// The mark of a Close ends only the first run. FRONT names the segment of the second one.
+func TestLostSegmentAfterACloseIsMissing(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		fsys := voter(t)
+		l := open(t, fsys)
+		appendAll(t, l, "seven")
+		require.NoError(t, l.Close())
+		remove(t, fsys, path(3))
+		answers(t, fsys, "recover log out", exitCorrupt, "missing: the records from LSN 7 on")
+		require.Contains(t, obey(t, fsys, dir), "vote")
+	})
+}
+
+// journalOfEast returns the journal root/journal and its log root/east with two records, closed and as a kill leaves them.
+func journalOfEast(t *testing.T) (closed, killed *memfs.Mem) {
+	closed = memfs.NewMem()
+	j := must(journal.Open("root", &journal.Options{FS: closed, Sharing: journal.Always}))
+	l := must(wal.Open("root/east", &wal.Options{FS: j.FS()}))
+	appendAll(t, l, "first", "second")
+	killed = closed.Clone()
+	require.NoError(t, l.Close())
+	require.NoError(t, j.Close())
+	return closed, killed
+}
+
+// lastInEast opens the journal and its log.
+func lastInEast(t *testing.T, fsys vfs.FS) wal.LSN {
+	j := must(journal.Open("root", &journal.Options{FS: fsys}))
+	defer j.Close()
+	l := must(wal.Open("root/east", &wal.Options{FS: j.FS()}))
+	defer l.Close()
+	return l.LastLSN()
+}
+
+func TestJournalThatHasLostItsMetaOpensAfterTheAdvice(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		fsys, _ := journalOfEast(t)
+		for _, name := range must(fsys.List("root/journal")) {
+			if strings.HasSuffix(name, ".seg") {
+				write(t, fsys, "root/journal/"+name, nil)
+			}
+		}
+		require.Contains(t, obey(t, fsys, "root/journal"), "A log that was closed loses nothing")
+		require.EqualValues(t, 2, lastInEast(t, fsys))
+	})
+}
+
+func TestImportedJournalCompletesItsLogsAfterADrop(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		_, fsys := journalOfEast(t)
+		answers(t, fsys, "recover root/journal out", exitSound, "")
+		answers(t, fsys, "import out new", exitSound, "")
+		for _, name := range must(fsys.List("root/journal")) {
+			remove(t, fsys, "root/journal/"+name)
+		}
+		for _, name := range must(fsys.List("new")) {
+			write(t, fsys, "root/journal/"+name, read(t, fsys, "new/"+name))
+		}
+		answers(t, fsys, "drop root", exitSound, "")
+		require.EqualValues(t, 2, lastInEast(t, fsys))
+	})
+}
+
+func TestSetSaysWhatItKeepsAndWhichNameIsLost(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		fsys := memfs.NewMem()
+		set := openSetIn(t, fsys, dir)
+		appendTo(must(set.Create("orders", 1)), "one", "two")
+		require.NoError(t, set.Close())
+		set = openSetIn(t, fsys, dir)
+		appendTo(must(set.Stream("orders")), "three", "four")
+		require.NoError(t, set.Close())
+		require.NoError(t, openSetIn(t, fsys, dir).Close())
+		write(t, fsys, path(1), nil)
+
+		require.Contains(t, walctl(fsys, "", "repair", dir).out, "Streams without their names: lost+found/1.")
+		answers(t, fsys, "repair -accept-lost-changes log", exitSound, `stream "lost+found/1" has records 3 to 4`)
+		verdict := walctl(fsys, "", "verify", dir).out
+		require.Contains(t, verdict, "corrupt: the name of 1 stream is lost")
+		require.NotContains(t, verdict, "lost anything")
+
+		_, err := streams.Open(dir, &streams.Options{Log: wal.Options{FS: fsys, RefuseRestored: true}})
+		require.ErrorIs(t, err, wal.ErrRestored)
+	})
+}
+
+func setMeta(t *testing.T, l *wal.Log, meta string) {
+	var b wal.Batch
+	b.SetMeta([]byte(meta))
+	_, err := l.AppendBatch(&b)
+	require.NoError(t, err)
+}
