@@ -2,6 +2,7 @@ package machine_test
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"path/filepath"
 	"runtime"
@@ -171,21 +172,22 @@ func TestSavesWaitUntilTheLogIsCopied(t *testing.T) {
 }
 
 func TestBackupWakesACallAtTheBound(t *testing.T) {
-	withBanks(t, func(t *testing.T, b *banks) {
-		b.disk.SetSyncTime(time.Second)
-		paid := make(chan error)
-		go func() {
-			paid <- errors.Join(b.last().pay(0), b.last().pay(1), b.last().pay(2), b.last().pay(3), b.last().pay(4))
-		}()
-		for b.last().Stats().Unsaved < 200 {
-			time.Sleep(time.Second / 4)
+	onBoth(t, func(t *testing.T, s *site) {
+		s.opts.MaxUnsaved = 100
+		s.write = func(io.Writer) error {
+			time.Sleep(time.Hour)
+			return nil
 		}
-		require.NoError(t, b.checkpoint(func(name string) error {
-			if name == "west" {
-				return nil
-			}
-			return <-paid
-		}))
+		s.open()
+		s.do(row(1, 100))
+		called, copied := make(chan error, 1), make(chan error, 1)
+		go func() { called <- s.try("a=1") }()
+		time.Sleep(time.Minute)
+		require.Empty(t, called)
+		go func() { copied <- s.Checkpoint("backup", func(string) error { return nil }) }()
+		time.Sleep(time.Minute)
+		assert.Len(t, called, 1)
+		require.NoError(t, errors.Join(<-called, <-copied))
 	})
 }
 

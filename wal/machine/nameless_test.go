@@ -156,3 +156,31 @@ func TestNamelessStreamOfAnotherProgramStopsNoMachine(t *testing.T) {
 		s.open()
 	})
 }
+
+func TestStoreGoesOnWithoutItsLostStream(t *testing.T) {
+	onStream(t, "nothing is left", func(t *testing.T, s *site) {
+		m, err := machine.OpenStore("db", new(cursor), s.mustOptions())
+		require.NoError(t, err)
+		_, err = m.DoBatch(t.Context(), nil, nil)
+		require.NoError(t, errors.Join(err, m.Close()))
+		s.loseUpTo(m.Log().LastLSN())
+		o := s.mustOptions()
+		o.Log.FirstLSN = 2
+		_, err = machine.OpenStore("db", &cursor{saved: 1}, o)
+		require.ErrorIs(t, err, machine.ErrGap)
+		require.NoError(t, s.set.Nameless()[0].Delete())
+		m, err = machine.OpenStore("db", &cursor{saved: 1}, o)
+		require.NoError(t, err)
+		require.NoError(t, m.Close())
+	})
+}
+
+func TestStreamWithRecordsAndWithoutARootIsRefused(t *testing.T) {
+	onStream(t, "it has its name", func(t *testing.T, s *site) {
+		st, err := s.mustOptions().Set.Create("db", 1)
+		require.NoError(t, err)
+		_, err = st.Append([]byte("a=1"))
+		require.NoError(t, err)
+		require.ErrorIs(t, s.tryOpen(), machine.ErrForeign)
+	})
+}
