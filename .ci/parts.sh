@@ -36,6 +36,7 @@ part log 'the log and walctl at scale ci, with Chromium and real write errors' l
 part crashes 'crashes, damage and kills at scale ci' crashes_at_ci "$root"
 part model 'the log against its model, and linearizable histories' 'go test -C fuzz/model . -scale ci -timeout 30m' fuzz/model "$log fuzz/oracle"
 part engines "Pebble and goleveldb in waltest's crash test" 'go test -C bench/engines ./crashtest -scale ci -v -timeout 30m' 'bench/engines/crashtest bench/engines/go.mod' "$log"
+part operator "each remedy that walctl prints, after each damage to each kind of log" 'go test -C bench/engines ./operator -scale ci -v -timeout 30m' 'bench/engines/operator bench/engines/go.mod' "$log cmd adapter fuzz/refdecoder"
 part machines '20,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine' 'cmd fuzz/combined fuzz/oracle' "$log"
 part queues '20,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue' 'cmd fuzz/combined fuzz/oracle' "$log"
 part codecs 'the crash tests with five codecs' with_codecs 'fuzz :!fuzz/mutants adapter/compress' "$log"
@@ -317,7 +318,7 @@ unpublished() {
 	for dir in $modules; do
 		if published "$dir" || [[ $dir =~ ^(internal/compat|fuzz/model)$ ]]; then continue; fi
 		step "$dir"
-		packages=$(go list -C "$dir" ./... | grep -vxE "$module/(bench/engines/crashtest|service/bench/browser)")
+		packages=$(go list -C "$dir" ./... | grep -vxE "$module/(bench/engines/crashtest|bench/engines/operator|service/bench/browser)")
 		# shellcheck disable=SC2086
 		TEST_SCALE=test go test -C "$dir" $packages -timeout 30m
 	done

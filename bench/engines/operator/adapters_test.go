@@ -57,7 +57,7 @@ func openGroups(s start) (program, error) {
 			p.nodes[name], err = groups.Storage(name)
 		}
 	}
-	if errors.Is(err, fs.ErrNotExist) && hasNameless(groups.Set()) {
+	if errors.Is(err, fs.ErrNotExist) && len(groups.Set().Nameless()) > 0 {
 		err = fmt.Errorf("%w: %w", errNameless, err)
 	}
 	if err != nil {

@@ -141,7 +141,11 @@ func (p set) trim(before uint64) error {
 }
 
 func (p set) read(s *state) error {
-	s.nameless = hasNameless(p.Set)
+	for _, name := range p.names {
+		if _, err := p.Stream(name); err != nil {
+			s.nameless = append(s.nameless, name)
+		}
+	}
 	for _, st := range p.Streams() {
 		readSequence(s, p.nameOf(st), st)
 	}
@@ -151,7 +155,7 @@ func (p set) read(s *state) error {
 // nameOf returns the name that st has had, if its records tell.
 func (p set) nameOf(st *streams.Stream) string {
 	first, last := st.Bounds()
-	for lsn := first; lsn <= last && isNameless(st); lsn++ {
+	for lsn := first; lsn <= last && slices.Contains(p.Nameless(), st); lsn++ {
 		data, _ := st.Read(lsn, nil) // the caller reads it again
 		for _, name := range p.names {
 			if slices.Equal(data, record{name, uint64(lsn)}.data()) {
@@ -161,10 +165,6 @@ func (p set) nameOf(st *streams.Stream) string {
 	}
 	return st.Name()
 }
-
-func isNameless(st *streams.Stream) bool { return strings.HasPrefix(st.Name(), lostAndFound) }
-
-func hasNameless(s *streams.Set) bool { return len(s.Nameless()) > 0 }
 
 // errNameless is the refusal of a program whose stream has lost its name.
 var errNameless = errors.New("a stream has no name")
@@ -233,7 +233,7 @@ func openShard(s start) (program, error) {
 	}
 	o := machine.Options{Set: set, Log: wal.Options{Logger: quiet}, ChunkSize: 1 << 10, Reserve: -1}
 	m, err := machine.Open(s.streams[0], func() *history { return new(history) }, &o)
-	if err != nil && hasNameless(set) {
+	if err != nil && len(set.Nameless()) > 0 {
 		err = fmt.Errorf("%w: %w", errNameless, err)
 	}
 	if err != nil {

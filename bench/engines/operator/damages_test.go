@@ -124,10 +124,12 @@ func (f file) rollBack(at float64) tree {
 	return f.files.with(f.path, f.older[pick(earlier, at)][f.path])
 }
 
+func isSegment(name string) bool { return path.Ext(name) == ".seg" }
+
 // newestSegment returns the path of the last segment in dir that has records.
 func newestSegment(files tree, dir string) string {
 	for _, name := range slices.Backward(files.in(dir)) {
-		if path.Ext(name) == ".seg" && (file{&fixture{files: files}, name}).frames(recordFrame) != nil {
+		if isSegment(name) && (file{&fixture{files: files}, name}).frames(recordFrame) != nil {
 			return name
 		}
 	}

@@ -79,8 +79,9 @@ func (o *operator) obey(damaged tree) {
 }
 
 func (o *operator) run(c course, args ...string) course {
-	c = c.then(o.walctl(c.files, args...))
-	o.printed(c)
+	before := c.files
+	c = c.then(o.walctl(before, args...))
+	o.printed(c, before)
 	return c
 }
 
@@ -118,7 +119,7 @@ func (o *operator) take(s step) {
 		}
 	}
 
-	isRemedy := slices.Contains([]string{"repair", "import", "drop"}, s.args[0])
+	isRemedy := slices.Contains(changesLog, s.args[0])
 	changed := c.files.data().hash() != before.data().hash()
 	if isRemedy {
 		o.remedies++

@@ -86,8 +86,8 @@ func tryRow(t *testing.T, row string) (remedies int) {
 }
 
 func undamaged(r *rig, f *fixture) (violations []violation) {
-	for _, dir := range []string{f.log, copyDir} {
-		if out := r.walctl(f.files, "verify", dir); out.exit != 0 {
+	for _, args := range [][]string{{"verify", f.log}, {"repair", f.log}, {"verify", copyDir}} {
+		if out := r.walctl(f.files, args...); out.exit != 0 {
 			violations = append(violations, violation{wholeIsSound, f.String(), "nothing is damaged", course{}.then(out)})
 		}
 	}
@@ -101,13 +101,20 @@ func sample(t *testing.T, all []incident) []incident {
 		require.NoError(t, err)
 		return slices.DeleteFunc(all, func(i incident) bool { return !chosen.MatchString(i.String()) })
 	}
-	n := scale.Pick(t, 3, 20, len(all), len(all))
+	n := scale.Pick(t, 2, 15, len(all), len(all))
 	if n >= len(all) {
 		return all
 	}
 	r := rand.New(rand.NewPCG(*seed, uint64(crc32.ChecksumIEEE([]byte(all[0].fixture.String())))))
 	r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	return all[:n]
+	return append(all[:n:n], slices.DeleteFunc(all[n:], func(i incident) bool { return !i.isClassic() })...)
+}
+
+// isClassic reports whether each sample has the incident. The loss of the oldest segment takes the metas and the names
+// that came first. A damaged record in it tempts walctl to give up all that came later.
+func (i incident) isClassic() bool {
+	isOldest := i.path == i.files.in(i.log)[slices.IndexFunc(i.files.in(i.log), isSegment)]
+	return i.ending == closed && isOldest && (i.damage.name == "emptied" || i.damage.name == "last-record")
 }
 
 // report fails the test once for each broken rule, with the names of the damages and the shortest transcript.

@@ -82,8 +82,8 @@ type state struct {
 	metas   map[string]uint64  // by stream: a version, which the history only raises
 	saved   wal.LSN            // the last record in a machine's store
 
-	nameless bool // a stream has lost its name
-	blank    bool // a machine has started without any record
+	nameless []string // the streams that the set no longer knows by their names
+	blank    bool     // a machine has started without any record
 }
 
 // found notes the result of reading r.

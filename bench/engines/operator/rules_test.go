@@ -1,9 +1,9 @@
 package operator
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -14,6 +14,7 @@ type rule string
 
 const (
 	noWrongRecord  rule = "a: no wrong record, panic or hang"
+	readersRead    rule = "a: verify and recover change nothing"
 	commandsParse  rule = "b: walctl understands each command that it prints"
 	remedyOpens    rule = "b: after a remedy that exits with 0, the owner opens, or wants a consent that walctl has named"
 	lossIsSaid     rule = "c: the result lacks only what walctl has said"
@@ -82,12 +83,15 @@ func (j *judge) broken(r rule, c course, format string, args ...any) {
 	}
 }
 
-// printed judges the last output by itself.
-func (j *judge) printed(c course) {
+// printed judges the last command by itself. It has run on the files before.
+func (j *judge) printed(c course, before tree) {
 	out := c.last()
 	j.heard = append(j.heard, out)
 	if out.exit < 0 || crash.MatchString(out.text) {
 		j.broken(noWrongRecord, c, "walctl has crashed, or hangs")
+	}
+	if !slices.Contains(changesLog, out.args[0]) && out.files.data().hash() != before.data().hash() {
+		j.broken(readersRead, c, "the last command has changed the owner's files")
 	}
 	if badUsage.MatchString(out.text) {
 		j.broken(commandsParse, c, "the last command has a wrong form")
@@ -129,8 +133,9 @@ func (j *judge) result(c course, exit int) {
 		return
 	}
 	waitsForName := errors.Is(got.refusal, errNameless) && strings.Contains(c.warnings(), lostAndFound)
-	waitsForCommand := acceptChanges.MatchString(c.warnings()) && acceptChanges.MatchString(c.last().text)
 	waitsForRestore := stoppedShard.MatchString(c.warnings()) && stoppedShardError.MatchString(fmt.Sprint(got.refusal))
+	next := acceptLoss.FindString(c.last().text)
+	waitsForCommand := next != "" && strings.Contains(c.warnings(), next) && !strings.Contains(c.String(), "$ "+next)
 	if got.refusal != nil && !waitsForName && !waitsForCommand && !waitsForRestore {
 		j.broken(remedyOpens, c, "the owner %v", got)
 	}
@@ -153,7 +158,7 @@ func (j *judge) safe(c course, got state) {
 // losses judges the state after a course that walctl has advised.
 func (j *judge) losses(c course, got state) {
 	warnings := c.warnings()
-	if (got.nameless || errors.Is(got.refusal, errNameless)) && !strings.Contains(warnings, lostAndFound) {
+	if (got.nameless != nil || errors.Is(got.refusal, errNameless)) && !strings.Contains(warnings, lostAndFound) {
 		j.broken(nameIsWarned, c, "a stream is now called %s/N", lostAndFound)
 	}
 	if got.refusal != nil {
@@ -175,7 +180,10 @@ func (j *judge) losses(c course, got state) {
 	}
 	lines := linesFor(c.String(), j.truth.saved)
 	unsaid := slices.DeleteFunc(slices.Clone(lacks), func(r record) bool {
-		return slices.ContainsFunc(lines, func(line string) bool { return saysLost(line, r.stream, j.truth.records[r]) })
+		lsn := j.truth.records[r]
+		return slices.ContainsFunc(lines, func(line string) bool {
+			return saysLost(line, r.stream, lsn) || slices.Contains(got.nameless, r.stream) && saysLost(line, lostAndFound, lsn)
+		})
 	})
 	if len(unsaid) > 0 {
 		j.broken(lossIsSaid, c, "the owner lacks %s, from LSN %d on", spans(unsaid), j.truth.records[unsaid[0]])
@@ -213,7 +221,7 @@ func (j *judge) end(c course) {
 
 // lacks returns the records of want that s lacks. Only those of the truth count: the others were truncated.
 func (s state) lacks(want, truth state) (lacks []record) {
-	for r := range maps.Keys(want.records) {
+	for r := range want.records {
 		_, needed := truth.records[r]
 		_, has := s.records[r]
 		if needed && (!has || s.refusal != nil) {
@@ -221,10 +229,7 @@ func (s state) lacks(want, truth state) (lacks []record) {
 		}
 	}
 	slices.SortFunc(lacks, func(a, b record) int {
-		if a.stream != b.stream {
-			return strings.Compare(a.stream, b.stream)
-		}
-		return int(a.n) - int(b.n)
+		return cmp.Or(cmp.Compare(a.stream, b.stream), cmp.Compare(a.n, b.n))
 	})
 	return lacks
 }

@@ -23,6 +23,7 @@ const (
 var (
 	placeholders = map[string]string{"COPY": copyDir, "OUT": outFile, "NEW": newDir}
 	takesKeys    = []string{"verify", "repair"}
+	changesLog   = []string{"repair", "import", "drop"}
 
 	endOfCommand = regexp.MustCompile(`, then |\. |: `)
 	badUsage     = regexp.MustCompile(`(?i)flag provided but not defined|unknown (flag|command)|usage:`)
@@ -33,7 +34,7 @@ var (
 	// The operator does this before NEW takes the log's place.
 	verifyNew = regexp.MustCompile(`walctl verify (NEW|` + newDir + `)`)
 	// This consent is a command, which the operator runs next.
-	acceptChanges = regexp.MustCompile(`walctl repair -accept-lost-changes`)
+	acceptLoss = regexp.MustCompile(`walctl repair (-stream \S+ )?-accept-\S+`)
 	// The set opens after this warning, and its machine has that error.
 	stoppedShard      = regexp.MustCompile(`state machines lack records, and may not open .*"shard"`)
 	stoppedShardError = regexp.MustCompile(`^machine: open shard: `)
@@ -131,9 +132,9 @@ func linesFor(text string, saved wal.LSN) []string {
 
 // saysLost reports whether the line says that the record with this LSN is lost, or may be.
 func saysLost(line, stream string, lsn wal.LSN) bool {
-	// Nothing says which stream a nameless one was.
+	// The stream lostAndFound stands for each nameless one.
 	isAbout := func(m []string) bool {
-		return m != nil && (m[1] == stream || stream != "" && strings.HasPrefix(m[1], lostAndFound))
+		return m != nil && (m[1] == stream || stream == lostAndFound && strings.HasPrefix(m[1], lostAndFound))
 	}
 	has := func(m []string) bool { return lsnOr(m[2], 0) <= lsn && lsn <= lsnOr(m[3], lsnOr(m[2], 0)) }
 	for _, re := range lostSpans {
@@ -192,6 +193,8 @@ func TestTheOperatorReadsLosses(t *testing.T) {
 		{`lost in stream "a": records 1 to 2`, "a", []wal.LSN{1, 2}},
 		{`stream "a" has records 2 to 3`, "a", []wal.LSN{1, far}},
 		{`stream "a" has records 2 to 3`, "b", nil},
+		{`stream "lost+found/1" has records 2 to 3`, "b", nil},
+		{`stream "lost+found/1" has records 2 to 3`, lostAndFound, []wal.LSN{1, far}},
 		{"new: no records, the next one gets LSN 3", "", []wal.LSN{1, 2, 3, far}},
 		{"Any stream may lack records", "a", nil},
 	} {
