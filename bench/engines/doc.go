@@ -6,4 +6,5 @@
 //	layers                                    wal/machine and wal/queue beside bbolt, Pebble and dque
 //	otel                                      adapter/otel beside file_storage, and in a real collector
 //	crashtest                                 Pebble and goleveldb in the crash test of waltest
+//	operator                                  walctl's advice, obeyed and judged by the owner of each kind of log
 package engines

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
@@ -45,6 +46,9 @@ func openEtcd(s start) (program, error) {
 
 func openGroups(s start) (program, error) {
 	groups, err := etcdraft.OpenGroups(s.dir, &etcdraft.Options{Log: s.log, AcceptRestored: s.consents})
+	if err != nil && strings.Contains(err.Error(), lostAndFound) {
+		err = fmt.Errorf("%w: %w", errNameless, err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -103,7 +103,6 @@ func writeHistory(t *testing.T, o owner) (older []tree, ends map[ending]tree) {
 				for round := run[0]; round <= run[1]; round++ {
 					time.Sleep(150 * time.Millisecond) // an idle log notes what is durable
 					require.NoError(t, writeRound(p, o, round))
-					synctest.Wait()
 					older = append(older, readTree(t, dir, nil))
 				}
 				return nil
@@ -123,15 +122,21 @@ func writeHistory(t *testing.T, o owner) (older []tree, ends map[ending]tree) {
 	return older, ends
 }
 
+// writeRound lets the background finish after each call, so that each run of the test has the same segments.
+// Those of a shard and of raft groups still vary, since their set reclaims space during a save.
 func writeRound(p program, o owner, round uint64) error {
+	synctest.Wait()
 	err := p.setMeta(round)
 	for n := (round-1)*perRound + 1; n <= round*perRound; n++ {
 		for _, stream := range o.sequences() {
+			synctest.Wait()
 			err = errors.Join(err, p.add(record{stream, n}))
 		}
 	}
+	synctest.Wait()
 	if before, ok := trims[round]; ok {
 		err = errors.Join(err, p.trim(before))
+		synctest.Wait()
 	}
 	return err
 }

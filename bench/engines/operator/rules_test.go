@@ -32,7 +32,7 @@ const (
 )
 
 // unprovable returns the truth without the loss that no remaining file proves. That loss is what a plain start lacks, so
-// no advice has led to it. docs/library/operating.md lists these cases for operators.
+// no advice has led to it. The manual lists these cases.
 func (i incident) unprovable(plain state, verified output) state {
 	truth := i.truth
 	if plain.refusal != nil || verified.exit == exitCorrupt {

@@ -33,8 +33,8 @@ var (
 	ifSaved = regexp.MustCompile(`(?i)if .*store has saved LSN (\d+)`)
 	// The operator does this before NEW takes the log's place.
 	verifyNew = regexp.MustCompile(`walctl verify (NEW|` + newDir + `)`)
-	// This consent is a command, which the operator runs next.
-	acceptLoss = regexp.MustCompile(`walctl repair (-stream \S+ )?-accept-\S+`)
+	// This consent is a command that the operator runs next.
+	acceptLoss = regexp.MustCompile(`walctl (repair (-stream \S+ )?-accept-\S+|drop)`)
 	// The set opens after this warning, and its machine has that error.
 	stoppedShard      = regexp.MustCompile(`state machines lack records, and may not open .*"shard"`)
 	stoppedShardError = regexp.MustCompile(`^machine: open shard: `)
