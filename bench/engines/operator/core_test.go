@@ -248,6 +248,18 @@ func (p shard) trim(before uint64) error {
 
 func (p shard) Close() error { return errors.Join(p.program.Close(), p.set.Close()) }
 
+// unsaved is a shard that never saves, in a set that has no reason to reclaim space.
+type unsaved struct{ program }
+
+func openUnsaved(s start) (program, error) {
+	s.log.FirstSegmentSize = s.log.SegmentSize
+	s.log.SegmentSize = 1 << 20
+	p, err := openShard(s)
+	return unsaved{p}, err
+}
+
+func (unsaved) trim(uint64) error { return nil }
+
 // A store keeps a history in a file.
 type store struct {
 	history

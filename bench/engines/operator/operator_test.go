@@ -110,11 +110,17 @@ func sample(t *testing.T, all []incident) []incident {
 	return append(all[:n:n], slices.DeleteFunc(all[n:], func(i incident) bool { return !i.isClassic() })...)
 }
 
-// isClassic reports whether each sample has the incident. The loss of the oldest segment takes the metas and the names
-// that came first. A damaged record in it tempts walctl to give up all that came later.
+// isClassic reports whether each sample has the incident. The loss of the oldest segment takes the first metas, and a
+// damaged record there tempts walctl to give up all later ones. In a set, any segment may have the names of the streams.
 func (i incident) isClassic() bool {
-	isOldest := i.path == i.files.in(i.log)[slices.IndexFunc(i.files.in(i.log), isSegment)]
-	return i.ending == closed && isOldest && (i.damage.name == "emptied" || i.damage.name == "last-record")
+	segments := slices.DeleteFunc(i.files.in(i.log), func(name string) bool { return !isSegment(name) })
+	switch {
+	case i.ending != closed:
+		return false
+	case i.damage.name == "emptied" && i.row == "set" && !i.encrypted:
+		return slices.Contains(segments, i.path)
+	}
+	return i.path == segments[0] && (i.damage.name == "emptied" || i.damage.name == "last-record")
 }
 
 // report fails the test once for each broken rule, with the names of the damages and the shortest transcript.

@@ -29,6 +29,7 @@ var owners = []owner{
 	{row: "set", name: "streams", log: dataDir, open: openStreams, streams: []string{"a", "b"}},
 	{row: "set", name: "encrypted", log: dataDir, open: openStreams, streams: []string{"a", "b"}, encrypted: true},
 	{row: "set", name: "shard", log: dataDir, open: openShard, streams: []string{"shard"}},
+	{row: "set", name: "unsaved", log: dataDir, open: openUnsaved, streams: []string{"shard"}},
 	{row: "set", name: "groups", log: dataDir, open: openGroups, streams: []string{"a", "b"}, votes: true, consent: acceptRestored},
 	{row: "machine", name: "snapshot", log: dataDir, open: openMachine},
 	{row: "machine", name: "encrypted", log: dataDir, open: openMachine, encrypted: true},
