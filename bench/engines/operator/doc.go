@@ -9,7 +9,7 @@
 //	go test ./operator -run /queue -scale ci        every damage of one kind of log
 //	go test ./operator -v -damage REGEXP -trace     the damages with such a name, and all that walctl prints
 //
-// A damage has the name ROW/OWNER/ENDING/FILE/DAMAGE. For a shard and for raft groups, the files vary from run to run,
+// A damage has the name ROW/OWNER/ENDING/FILE/DAMAGE. In a set that reclaims space, the files vary from run to run,
 // so leave FILE open in REGEXP.
 //
 // The test builds walctl from the checkout. The cache of go test does not notice a change there.

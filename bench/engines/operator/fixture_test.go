@@ -123,7 +123,7 @@ func writeHistory(t *testing.T, o owner) (older []tree, ends map[ending]tree) {
 }
 
 // writeRound lets the background finish after each call, so that each run of the test has the same segments.
-// Those of a shard and of raft groups still vary, since their set reclaims space during a save.
+// Those of a set still vary if it reclaims space, since its goroutine does that beside the calls.
 func writeRound(p program, o owner, round uint64) error {
 	synctest.Wait()
 	err := p.setMeta(round)

@@ -111,13 +111,14 @@ func sample(t *testing.T, all []incident) []incident {
 }
 
 // isClassic reports whether each sample has the incident. The loss of the oldest segment takes the first metas, and a
-// damaged record there tempts walctl to give up all later ones. In a set, any segment may have the names of the streams.
+// damaged record there tempts walctl to give up all later ones. The unsaved shard is the set with the same files in each
+// run, and the loss of each segment costs it something else.
 func (i incident) isClassic() bool {
 	segments := slices.DeleteFunc(i.files.in(i.log), func(name string) bool { return !isSegment(name) })
 	switch {
 	case i.ending != closed:
 		return false
-	case i.damage.name == "emptied" && i.row == "set" && !i.encrypted:
+	case i.damage.name == "emptied" && i.name == "unsaved":
 		return slices.Contains(segments, i.path)
 	}
 	return i.path == segments[0] && (i.damage.name == "emptied" || i.damage.name == "last-record")
