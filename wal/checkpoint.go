@@ -44,8 +44,9 @@ import (
 // segments, and copies the others.
 //
 // To restore the log, put a copy of dir in its place, or open dir itself. The first Open for
-// writing needs some space, and returns ErrNoSpace if there is none. It makes an ordinary log of
-// the checkpoint, and Checkpoint then refuses dir. The file docs/library/backup.md says more.
+// writing needs some space, and returns ErrNoSpace if there is none. It syncs all files of the copy, and
+// makes an ordinary log of it. Checkpoint then refuses that directory. If the directory has records outside of
+// the checkpoint, Open keeps them in files named *.quarantined. The file docs/library/backup.md says more.
 //
 // A read-only log may stay open during a restore, and shows the restored log afterwards. Its readers end
 // with [ErrRewound] if they have read records that the restored log lacks. If it cannot read its
