@@ -17,23 +17,19 @@ import (
 // the files that Checkpoint wrote. cp, tar and rsync sync nothing.
 
 // syncCopy syncs each file in dir, and the names that lead to them. That includes the files of the log's owner, such as
-// a snapshot. fsys is the file system of the options. It must succeed before FRONT stops ending the log, since no
-// later Open does it again.
-func syncCopy(fsys FS, lock vfs.LockedDir, dir string) error {
-	names, err := lock.List(dir)
+// a snapshot. It must succeed before FRONT stops ending the log, since no later Open does it again.
+func syncCopy(fsys FS, dir string) error {
+	names, err := fsys.List(dir)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		if err := syncCopied(lock, filepath.Join(dir, name)); err != nil {
+		if err := syncCopied(fsys, filepath.Join(dir, name)); err != nil {
 			return err
 		}
 	}
-	if err := lock.SyncDir(dir); err != nil {
+	if err := fsys.SyncDir(dir); err != nil {
 		return err
-	}
-	if journaled, ok := fsys.(interface{ Base() vfs.FS }); ok { // it would stop at the journal's root, which may be a copy too
-		fsys = journaled.Base()
 	}
 	for _, path := range slices.Compact([]string{dir, vfs.RealPath(fsys, dir)}) {
 		if err := syncParents(fsys, path); err != nil {

@@ -227,7 +227,7 @@ func settle(dir string, o Options, lock vfs.LockedDir, door *door) (plan *recove
 		err = admit(plan) // it may be of a second examination
 	}
 	if err == nil && plan.Front.Ended {
-		err = syncCopy(door.fs, lock, dir)
+		err = syncCopy(lock, dir)
 	}
 	if err == nil {
 		err = makeFront(dir, o, lock, plan)
