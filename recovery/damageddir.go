@@ -68,6 +68,9 @@ func (d *damagedDir) look(name string) *damagedFile {
 	}
 	base, _, _ := strings.Cut(name, displacedExt)
 	id, isName := segment.ParseName(base)
+	if !isName && !vfs.IsRegular(d.cfg.FS, filepath.Join(d.cfg.Dir, name)) { // to open a pipe would wait for ever
+		return nil
+	}
 	f := &damagedFile{id: id, named: ext == segment.Ext, File: segment.File{Path: filepath.Join(d.cfg.Dir, name)}}
 	file, err := d.cfg.FS.Open(f.Path, vfs.ReadOnly)
 	if err == nil {

@@ -58,7 +58,7 @@ func syncCopied(fsys FS, path string) error {
 	defer file.Close() // nothing was written to it
 	if err := file.Sync(); err != nil {
 		file.Forget(0, math.MaxInt64) // the next sync may succeed and write nothing, so let reads show what the disk has
-		return fmt.Errorf("the restored copy is not durable: remove it, and restore it again: %w", err)
+		return fmt.Errorf("the restored log is not durable. If it is a copy, move it away and restore it again: %w", err)
 	}
 	return nil
 }

@@ -16,8 +16,8 @@ import (
 // warnOfCopy tells the operator if log was a backup until now. A program without a logger must not miss that.
 func warnOfCopy(log *wal.Log, logger *slog.Logger) {
 	if r := log.Recovery(); r.Copy {
-		cmp.Or(logger, slog.Default()).Warn("etcdraft: the node starts from a backup, and may have lost votes and entries. "+
-			"If other nodes of its group have run since the backup, stop it, and let it join again as a new node", "dir", r.Dir)
+		cmp.Or(logger, slog.Default()).Warn("etcdraft: the node starts from a backup or a repaired log, and may have lost votes and entries. "+
+			"If other nodes of its group have run meanwhile, stop it, and let it join again as a new node", "dir", r.Dir)
 	}
 }
 

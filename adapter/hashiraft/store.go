@@ -109,8 +109,8 @@ func Open(dir string, snapshots raft.SnapshotStore, opts *Options) (_ *Store, er
 func warnOfCopy(log *wal.Log, logger *slog.Logger, attrs ...slog.Attr) {
 	if r := log.Recovery(); r.Copy {
 		cmp.Or(logger, slog.Default()).LogAttrs(context.Background(), slog.LevelWarn,
-			"hashiraft: the node starts from a backup, and may have lost votes and entries. "+
-				"If other nodes of its group have run since the backup, stop it, and let it join again as a new node",
+			"hashiraft: the node starts from a backup or a repaired log, and may have lost votes and entries. "+
+				"If other nodes of its group have run meanwhile, stop it, and let it join again as a new node",
 			append(attrs, slog.String("dir", r.Dir))...)
 	}
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -162,7 +163,9 @@ func journalOfEast(t *testing.T) (closed, killed *memfs.Mem) {
 	closed = memfs.NewMem()
 	j := must(journal.Open("root", &journal.Options{FS: closed, Sharing: journal.Always}))
 	l := must(wal.Open("root/east", &wal.Options{FS: j.FS()}))
-	appendAll(t, l, "first", "second")
+	appendAll(t, l, "first")
+	require.NoError(t, j.Checkpoint())
+	appendAll(t, l, "second")
 	killed = closed.Clone()
 	require.NoError(t, l.Close())
 	require.NoError(t, j.Close())
@@ -170,8 +173,8 @@ func journalOfEast(t *testing.T) (closed, killed *memfs.Mem) {
 }
 
 // lastInEast opens the journal and its log.
-func lastInEast(t *testing.T, fsys vfs.FS) wal.LSN {
-	j := must(journal.Open("root", &journal.Options{FS: fsys}))
+func lastInEast(t *testing.T, o *journal.Options) wal.LSN {
+	j := must(journal.Open("root", o))
 	defer j.Close()
 	l := must(wal.Open("root/east", &wal.Options{FS: j.FS()}))
 	defer l.Close()
@@ -187,24 +190,99 @@ func TestJournalThatHasLostItsMetaOpensAfterTheAdvice(t *testing.T) {
 			}
 		}
 		require.Contains(t, obey(t, fsys, "root/journal"), "A log that was closed loses nothing")
-		require.EqualValues(t, 2, lastInEast(t, fsys))
+		require.EqualValues(t, 2, lastInEast(t, &journal.Options{FS: fsys}))
 	})
 }
 
-func TestImportedJournalCompletesItsLogsAfterADrop(t *testing.T) {
+func TestImportedJournalCompletesItsLogsAfterOneConsent(t *testing.T) {
 	inStillTime(t, func(t *testing.T) {
 		_, fsys := journalOfEast(t)
 		answers(t, fsys, "recover root/journal out", exitSound, "")
 		answers(t, fsys, "import out new", exitSound, "")
-		for _, name := range must(fsys.List("root/journal")) {
-			remove(t, fsys, "root/journal/"+name)
-		}
+		removeJournal(t, fsys)
 		for _, name := range must(fsys.List("new")) {
 			write(t, fsys, "root/journal/"+name, read(t, fsys, "new/"+name))
 		}
-		answers(t, fsys, "drop root", exitSound, "")
-		require.EqualValues(t, 2, lastInEast(t, fsys))
+		require.EqualValues(t, 2, lastInEast(t, &journal.Options{FS: fsys, AcceptLoss: true}))
+		require.NoError(t, startNode(fsys, "root/east"))
 	})
+}
+
+func TestRepairBeforeARestoreKeepsWhatOnlyTheJournalHas(t *testing.T) {
+	var fsys vfs.FS
+	inStillTime(t, func(t *testing.T) { _, fsys = journalOfEast(t) })
+	answers(t, fsys, "repair root/east", exitSound, "")
+	removeJournal(t, fsys)
+	answers(t, fsys, "cat root/east 2", exitSound, "second")
+}
+
+func removeJournal(t *testing.T, fsys vfs.FS) {
+	for _, name := range must(fsys.List("root/journal")) {
+		remove(t, fsys, "root/journal/"+name)
+	}
+}
+
+func TestNodeThatLosesRecordsWithItsJournalWantsConsent(t *testing.T) {
+	for _, giveUp := range []func(vfs.FS){
+		func(fsys vfs.FS) {
+			removeJournal(t, fsys)
+			answers(t, fsys, "drop root", exitSound, "lost its vote")
+		},
+		func(fsys vfs.FS) {
+			const first = "root/journal/0000000000000001.seg"
+			write(t, fsys, first, read(t, fsys, first)[:4200])
+			require.Contains(t, obey(t, fsys, "root/journal"), "may lose its vote")
+		},
+	} {
+		var fsys vfs.FS
+		inStillTime(t, func(t *testing.T) { _, fsys = journalOfEast(t) })
+		giveUp(fsys)
+		j := must(journal.Open("root", &journal.Options{FS: fsys}))
+		require.ErrorIs(t, startNode(j.FS(), "root/east"), wal.ErrRestored, "the node starts without its newest records")
+		require.NoError(t, j.Close())
+	}
+}
+
+func TestImportKeepsWhatMarksACopyOfANode(t *testing.T) {
+	fsys := voter(t)
+	answers(t, fsys, "backup log backup", exitSound, "")
+	spoil(t, fsys, "five")
+	obey(t, fsys, dir)
+	for _, save := range []string{"export", "export -json", "recover"} {
+		fsys := fsys.Clone()
+		answers(t, fsys, save+" log out", exitSound, "")
+		answers(t, fsys, "import out new", exitSound, "AcceptRestored")
+		require.ErrorIs(t, startNode(fsys, "new"), wal.ErrRestored, "%s takes the mark away", save)
+
+		answers(t, fsys, save+" backup saved", exitSound, "")
+		answers(t, fsys, "import saved copy", exitSound, "")
+		l := must(wal.Open("copy", &wal.Options{FS: fsys, RefuseRestored: true}))
+		require.True(t, l.Recovery().Copy, save)
+		require.NoError(t, l.Close())
+	}
+}
+
+func TestFailedGiveUpLeavesANodeThatACopyCanRepair(t *testing.T) {
+	fsys := voter(t)
+	answers(t, fsys, "backup log backup", exitSound, "")
+	copyDir(t, fsys, "backup", fsys, "copy") // without links
+	spoil(t, fsys, "five")
+	full := vfs.Wrap(fsys, func(c vfs.Call, do func(int) (int, error)) (int, error) {
+		if c.Op == vfs.WriteAt {
+			return 0, syscall.EFBIG
+		}
+		return do(int(c.Size))
+	})
+	answers(t, full, "repair -accept-loss 5-6 -reuse-lsns log", exitError, "")
+	answers(t, fsys, "repair -from copy log", exitSound, "the log is whole")
+	require.NoError(t, startNode(fsys, dir))
+}
+
+func TestBackupSaysWhatItLacksOfAnOwner(t *testing.T) {
+	fsys := memfs.NewMem()
+	runStore(t, dir, onLog(fsys), 0, "first")
+	answers(t, fsys, "backup log backup", exitSound, "use Machine.Checkpoint")
+	require.Empty(t, walctl(smallMachine(t), "", "backup", dir, "backup").errors)
 }
 
 func TestSetSaysWhatItKeepsAndWhichNameIsLost(t *testing.T) {

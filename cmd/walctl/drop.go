@@ -23,7 +23,8 @@ records for the logs in and below DIR. You can then restore a log there.
 If logs in or below DIR were moved, or their journal is lost, drop lets them go on
 without it. For a lost journal, pass its root. Then run "walctl verify" on each log: one
 that had just begun a segment needs a repair. A state machine may lose its only
-snapshot. It then does not open, and you must restore it.
+snapshot. It then does not open, and you must restore it. A raft node may lose its vote,
+so drop marks these logs as restored.
 
 drop deletes no log, and takes nothing from a log that its journal can complete. The
 program must not run.
@@ -70,10 +71,13 @@ type dropLine struct {
 	Dropped bool     `json:"dropped" doc:"false: there was nothing to give up"`
 }
 
+const lostVoteNote = "A raft node among them may have lost its vote. It must join its group again as a new node, " +
+	"and refuses to start without its option AcceptRestored."
+
 func (l dropLine) String() string {
 	if l.Dropped {
 		return fmt.Sprintf("gave up the records that only a journal had for %s\nIf it has logs, run walctl verify on each: "+
-			"they may need a repair.\n", l.Dir)
+			"they may need a repair.\n%s\n", l.Dir, lostVoteNote)
 	}
 	return fmt.Sprintf("nothing to give up: no journal waits for %s, and it waits for none\n", l.Dir)
 }

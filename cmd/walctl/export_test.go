@@ -285,9 +285,9 @@ func TestImportGivesNoLowerLSNsSilently(t *testing.T) {
 			require.Contains(t, imported(t, c.in, strings.Fields(c.flags)...)+"\n", c.want, "%s of %s", c.flags, c.in)
 		}
 		for _, c := range []struct{ in, flags, want string }{
-			{saved, "-to 5", "up to LSN 5. New records get the LSNs from 5 on"},
-			{saved, "-to 20", "up to LSN 20. New records get the LSNs from 10 on"},
-			{without(`"lsn":9`), "", "up to LSN 9. New records get the LSNs from 9 on"},
+			{saved, "-to 5", "ends at LSN 5. New records get the LSNs from 5 on"},
+			{saved, "-to 20", "ends at LSN 20. New records get the LSNs from 10 on"},
+			{without(`"lsn":9`), "", "ends at LSN 9. New records get the LSNs from 9 on"},
 			{saved, "-from 1", "the input lacks records 1 to 2"},
 			{saved, "-from 3 -partial -json", `"left_out":0}`},
 			{without(`"end"`), "-partial", "The input was cut off"},

@@ -97,7 +97,7 @@ func (l importedLine) String() string {
 		s += "\nThe input was cut off. New records may get LSNs that the saved log had."
 	}
 	if l.Reuses != 0 {
-		s += fmt.Sprintf("\nThe saved log or -to goes up to LSN %d. New records get the LSNs from %d on.", l.Reuses, l.Last+1)
+		s += fmt.Sprintf("\nThe input or -to ends at LSN %d. New records get the LSNs from %d on.", l.Reuses, l.Last+1)
 	}
 	if l.Empty > 0 && !l.Kind.HasStreams {
 		s += fmt.Sprintf("\nThe new log lacks %s. Its program counts one as damaged if it needs it.", words.Count(l.Empty, "item"))

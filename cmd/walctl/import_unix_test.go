@@ -49,3 +49,12 @@ func importMakesFilesAsOpenDoes(t *testing.T, uid, gid int) {
 		require.Equal(t, rightsOf(opened, "FRONT"), rightsOf(made, name), name)
 	}
 }
+
+func TestPipeBesideALogStopsNoCommand(t *testing.T) {
+	log := t.TempDir()
+	require.Zero(t, walctl(vfs.OS(), typed, "append", log).exit)
+	require.NoError(t, syscall.Mkfifo(filepath.Join(log, "pipe"), 0o600))
+	for _, line := range [][]string{{"verify", log}, {"repair", log}, {"recover", log, "-"}} {
+		require.Zero(t, walctl(vfs.OS(), "", line...).exit, line)
+	}
+}

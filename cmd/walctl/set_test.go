@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -226,7 +227,9 @@ func TestSnapshotsOfRaftGroupsAreChecked(t *testing.T) {
 	)
 	fsys := memfs.NewMem()
 	set := openSetIn(t, fsys, dir)
-	require.NoError(t, must(set.Create("east", 1)).SetMeta([]byte(groupMeta)))
+	group := must(set.Create("east", 20))
+	appendTo(group, slices.Repeat([]string{"entry"}, 41)...)
+	require.NoError(t, group.SetMeta([]byte(groupMeta)))
 	require.NoError(t, set.Close())
 	refused := func(why string) {
 		for _, command := range []string{"verify", "repair"} {
@@ -241,6 +244,11 @@ func TestSnapshotsOfRaftGroupsAreChecked(t *testing.T) {
 	refused("damaged")
 	write(t, fsys, name, []byte(file))
 	require.Equal(t, exitSound, walctl(fsys, "", "verify", dir).exit)
+
+	set = openSetIn(t, fsys, dir)
+	require.NoError(t, must(set.Stream("east")).TruncateBack(59)) // as if a loss had cut a batch
+	require.NoError(t, set.Close())
+	answers(t, fsys, "verify log", exitCorrupt, `Group "east": the raft node needs the records 20 to 60. Let the node join`)
 }
 
 func TestQuotedNameMeansTheStreamThatIsPrintedSo(t *testing.T) {

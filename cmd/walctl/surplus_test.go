@@ -50,6 +50,22 @@ func TestVerifyNamesTheRecordsThatAFrontHidesAndTheWayBack(t *testing.T) {
 	require.Equal(t, "newer", string(l.Meta()))
 }
 
+func TestWayBackFromABackupOverATruncatedLogKeepsItsRecords(t *testing.T) {
+	fsys := threeSegments(t)
+	answers(t, fsys, "backup log backup", exitSound, "")
+	copyDir(t, fsys, "backup", fsys, "copy") // without links
+	for _, line := range []string{"append log", "append log", "truncate -before 9 log"} {
+		answers(t, fsys, line, exitSound, "")
+	}
+	for _, name := range must(fsys.List("copy")) {
+		write(t, fsys, "log/"+name, read(t, fsys, "copy/"+name))
+	}
+	answers(t, fsys, "verify log", exitAmbiguous, "log/FRONT.backup && walctl recover log OUT, then walctl import -from 9 OUT NEW\n")
+	require.NoError(t, fsys.Rename("log/FRONT", "log/FRONT.backup"))
+	walctl(fsys, "", "recover", dir, "out")
+	answers(t, fsys, "import -from 9 out new", exitSound, "records 9 to 10")
+}
+
 func TestVerifyNamesTheFilesThatWereSetAsideAndTheWayBack(t *testing.T) {
 	fsys := withFrontOfABackup(t)
 	require.NoError(t, open(t, fsys).Close())

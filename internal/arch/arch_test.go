@@ -46,8 +46,8 @@ var diagram = []row{
 		"internal/archivefile internal/codec internal/kind internal/raftfile internal/streamop internal/vfs recovery segment wal " +
 		"wal/streams"},
 	{"cmd/walctl/internal/repair", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
-		"cmd/walctl/internal/verify cmd/walctl/internal/words internal/kind internal/machinefmt internal/owner internal/vfs " +
-		"recovery segment wal wal/streams"},
+		"cmd/walctl/internal/verify cmd/walctl/internal/words internal/archivefile internal/kind internal/machinefmt " +
+		"internal/owner internal/vfs recovery segment wal wal/streams"},
 	{"cmd/walctl/internal/verify", "cmd/walctl/internal/content cmd/walctl/internal/logdir cmd/walctl/internal/progress " +
 		"cmd/walctl/internal/words internal/archivefile internal/human internal/kind internal/machinefmt internal/raftfile " +
 		"internal/vfs recovery segment wal wal/streams"},
@@ -92,7 +92,7 @@ var diagram = []row{
 	{"wal/archive", "internal/machinefmt wal wal/streams internal/codec internal/streamop wal/internal/source wal/internal/chain recovery segment internal/archivefile internal/vfs internal/kind"},
 	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/queuefmt internal/owner internal/spin segment internal/vfs"},
 	{"wal/machine", "wal/internal/reserve wal/internal/savewatch wal wal/streams wal/internal/commit wal/internal/source internal/machinefmt internal/owner internal/spin segment internal/vfs"},
-	{"wal/journal", "wal wal/internal/commit wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs"},
+	{"wal/journal", "wal wal/internal/commit wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs internal/archivefile internal/kind"},
 	{"wal/streams", "internal/machinefmt wal wal/internal/source internal/owner segment internal/codec internal/streamop internal/spin"},
 	{"wal/waltest", "wal wal/files wal/internal/savewatch internal/vfs/memfs internal/vfs"},
 	{"wal/internal/savewatch", "wal internal/vfs"},
@@ -108,7 +108,7 @@ var diagram = []row{
 	{"wal/internal/viewer", "wal/internal/chain internal/codec recovery segment internal/vfs"},
 	{"wal/internal/chain", "internal/codec recovery segment internal/vfs"},
 	{"internal/codectest", "internal/codec segment"}, // for tests
-	{"internal/kind", "internal/codec internal/machinefmt internal/owner internal/queuefmt internal/raftfile internal/streamop recovery segment"},
+	{"internal/kind", "internal/codec internal/machinefmt internal/owner internal/queuefmt internal/raftfile internal/streamop recovery segment internal/vfs"},
 	{"internal/codec", "recovery segment internal/human"},
 	{"recovery", "segment internal/vfs"},
 	{"internal/machinefmt", "segment"},
@@ -120,7 +120,7 @@ var diagram = []row{
 	{"segment", "index internal/readahead internal/unhash internal/vfs"},
 	{"internal/readahead", "internal/spin"},
 	{"index", ""},
-	{"internal/archivefile", ""},
+	{"internal/archivefile", "internal/vfs"},
 	{"internal/rounds", ""},
 	{"internal/spin", ""},
 	{"internal/unhash", ""},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -36,16 +37,19 @@ type Kind struct {
 	oldest     func(meta []byte) segment.LSN                    // see Oldest; may be nil
 	hasState   func(meta []byte) bool                           // see HasState; may be nil
 	check      func(meta []byte, first, last segment.LSN) error // see Check; may be nil
+	Outside    func(meta []byte) string                         // names what a copy of the log lacks, or returns ""; may be nil
 
 	// What a loss means.
-	OnDamage  Policy
-	BlankMeta func(first segment.LSN) []byte // replaces the metas if all are damaged; nil: there is no such meta
-	Renumbers bool                           // the records may get other LSNs
-	Loses     string                         // says what else is lost with the newest records
-	LostMeta  string                         // says what it means if the newest meta is lost
-	Consent   string                         // says how to start the owner after a loss, if it then refuses
-	NewID     string                         // says what the owner needs if an import has given the log a new id
-	Restore   string                         // says what to do if no command leaves a log that the owner opens
+	OnDamage   Policy
+	BlankMeta  func(first segment.LSN) []byte         // replaces the metas if all are damaged; nil: there is no such meta
+	Dependents func(fsys vfs.FS, dir string) []string // returns the logs that lose records with this one; may be nil
+	HasVotes   bool                                   // it may have a raft node, which must never start from an earlier state unwarned
+	Renumbers  bool                                   // the records may get other LSNs
+	Loses      string                                 // says what else is lost with the newest records
+	LostMeta   string                                 // says what it means if the newest meta is lost
+	Consent    string                                 // says how to start the owner after a loss, if it then refuses
+	NewID      string                                 // says what the owner needs if an import has given the log a new id
+	Restore    string                                 // says what to do if no command leaves a log that the owner opens
 }
 
 // Policy says what the start of an owner does about damage.

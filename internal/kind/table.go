@@ -43,8 +43,10 @@ var Set = &Kind{
 
 	OnDamage: Replays,
 	Loses:    "Any stream may lack records or its newest meta, or have truncated records again. A deleted stream may be back.",
-	Consent:  "A raft node in the set may lose its vote, and then refuses to start. " + rejoin,
-	Restore:  "Restore the set from a backup or an archive",
+	HasVotes: true,
+	Consent: "A raft node in the set may lose its vote, and must join its group again as a new node. " +
+		"etcdraft refuses the set without its option AcceptRestored. streams.Open refuses it only under Options.Log.RefuseRestored.",
+	Restore: "Restore the set from a backup or an archive",
 }
 
 func checkSet(meta []byte, first, _ segment.LSN) error {
@@ -53,12 +55,6 @@ func checkSet(meta []byte, first, _ segment.LSN) error {
 	}
 	return nil
 }
-
-// The names by which a journal is known. It gets its meta only with its first record, and has the empty file until then.
-const (
-	JournalPrefix = "tmjournal/"
-	JournalFile   = segment.JournalMarkPrefix + "self"
-)
 
 // Journal is the log of package journal.
 var Journal = &Kind{
@@ -72,12 +68,13 @@ var Journal = &Kind{
 	NoAppend:   "its records are writes to the logs beside it",
 	NoTruncate: "the logs beside it would lose records. It frees space itself",
 
-	OnDamage:  Refuses,
-	BlankMeta: func(segment.LSN) []byte { return []byte(JournalPrefix + "1") },
+	OnDamage:   Refuses,
+	BlankMeta:  func(segment.LSN) []byte { return []byte(JournalPrefix + "1") },
+	Dependents: openBeside,
 	Loses: "The logs beside it lose the records and metas that only the journal had, so verify each one afterwards. " +
-		"A log that was closed loses nothing. A raft node may lose its vote, and must then join its group again as a new node.",
+		"A log that was closed loses nothing. A raft node that was not closed may lose its vote, and refuses to start. " + rejoin,
 	NewID: "A log that was left open takes the new journal for a foreign one. That costs no record: once NEW is in place, " +
-		"use drop on the journal's root, or set the journal's Options.AcceptLoss for one start.",
+		"set the journal's Options.AcceptLoss for one start.",
 	Restore: "Restore the journal together with all its logs from a backup",
 }
 
@@ -95,6 +92,7 @@ var Machine = &Kind{
 	oldest:   oldestOfMachine,
 	hasState: func(meta []byte) bool { return oldestOfMachine(meta) != 0 },
 	check:    machinefmt.Check,
+	Outside:  outsideOfMachine,
 
 	OnDamage: Replays,
 	Restore:  "Restore the machine from a backup or an archive",
@@ -106,6 +104,13 @@ func oldestOfMachine(meta []byte) segment.LSN {
 		return 0
 	}
 	return root.Covered + 1
+}
+
+func outsideOfMachine(meta []byte) string {
+	if oldestOfMachine(meta) != 0 {
+		return ""
+	}
+	return "the state of the machine's Store: use Machine.Checkpoint"
 }
 
 // Queue is the log of package queue.
@@ -171,6 +176,7 @@ var etcdraft = &Kind{
 
 	check: raftfile.CheckEntries,
 
+	HasVotes: true,
 	Loses:    raftLoses,
 	LostMeta: raftLostMeta,
 	Consent:  raftConsent,
@@ -187,6 +193,7 @@ var hashiraft = &Kind{
 
 	check: checkImported,
 
+	HasVotes: true,
 	Loses:    raftLoses,
 	LostMeta: raftLostMeta,
 	Consent:  raftConsent,
@@ -200,6 +207,8 @@ var pebblewal = &Kind{
 
 	NoAppend:   "a line is no batch, and the database would no longer open",
 	NoTruncate: "Pebble may need any batch. DB.Flush frees the space",
+
+	Outside: func([]byte) string { return "the tables of Pebble: use DB.Checkpoint" },
 
 	OnDamage: Salvages,
 	Consent:  "If pebblewal.Open then returns ErrMismatch, call Attach with Options.LogIsLost.",

@@ -64,20 +64,31 @@ func IsGroup(meta []byte) bool { return bytes.HasPrefix(meta, []byte(groupLine))
 // NamedByGroup is [Named] for the meta of a stream. ok is also false if the meta itself has the
 // snapshot.
 func NamedByGroup(meta []byte) (file string, ok bool) {
-	const number = 8 // bytes. The size of a snapshot in the meta follows
-	rest, ok := bytes.CutPrefix(meta, []byte(groupLine))
-	if !ok || len(rest) <= number || rest[number] != 0 {
+	group, bare, ofNode := splitGroup(meta)
+	if file, ok = Named(ofNode); !ok || len(bare) > 0 {
 		return "", false
 	}
-	if file, ok = Named(append([]byte(metaLine), rest[number+1:]...)); !ok {
-		return "", false
-	}
-	return fmt.Sprint(file, "-", binary.LittleEndian.Uint64(rest)), true
+	return fmt.Sprint(file, "-", group), true
 }
 
-// CheckEntries returns an error if meta is one of etcdraft, and its node refuses a log with the
+// splitGroup returns the number of a group, the snapshot in its meta, and the rest as the meta of a single node.
+// For any other meta, all are zero.
+func splitGroup(meta []byte) (group uint64, bare, ofNode []byte) {
+	const start = 8 + 1 // of bare, after the number and its size
+	rest, ok := bytes.CutPrefix(meta, []byte(groupLine))
+	if !ok || len(rest) < start || len(rest) < start+int(rest[start-1]) {
+		return 0, nil, nil
+	}
+	end := start + int(rest[start-1])
+	return binary.LittleEndian.Uint64(rest), rest[start:end], append([]byte(metaLine), rest[end:]...)
+}
+
+// CheckEntries returns an error if meta is one of etcdraft, and its node or group refuses a log with the
 // records from first to last.
 func CheckEntries(meta []byte, first, last segment.LSN) error {
+	if IsGroup(meta) {
+		_, _, meta = splitGroup(meta)
+	}
 	st, ok := decode(meta)
 	if ok && (uint64(first) > max(st.compacted+1, st.snapshot) || uint64(last) != st.last) {
 		return fmt.Errorf("the raft node needs the records %d to %d", st.compacted+1, st.last)

@@ -3,10 +3,11 @@ package journal
 import (
 	"errors"
 	"fmt"
-	"iter"
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/archivefile"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -65,7 +66,7 @@ func (j *Journal) unmark(dir, name string) bool {
 // renewMarks ends Open. It removes the marks that a crash has left, since the replay has made those logs
 // whole. A journal that has no meta yet gets a mark of its own.
 func (j *Journal) renewMarks() {
-	for dir, names := range logsBelow(j.files, j.root, mostSearched) {
+	for dir, names := range kind.LogsBelow(j.files, j.root, mostSearched) {
 		if redo.MarkAmong(names) != "" {
 			j.unmark(dir, j.place.Names(j.files, dir)[0])
 		}
@@ -77,10 +78,10 @@ func (j *Journal) renewMarks() {
 	}
 }
 
-// giveUpJournal lets the separated logs in and below dir open without their journal. If dir is a root whose
+// giveUpJournal lets the separated logs in and below dir open without their journal, and marks them as restored. If dir is a root whose
 // journal is lost, it gets a new one. It reports whether it has changed anything.
 func giveUpJournal(fsys vfs.FS, dir string) (changed bool, _ error) {
-	for log := range logsBelow(fsys, dir, 100*mostSearched) {
+	for log := range kind.LogsBelow(fsys, dir, kind.MostSearched) {
 		if _, err := redo.MarkedRoot(fsys, log); !errors.Is(err, wal.ErrNeedsJournal) {
 			continue
 		}
@@ -88,7 +89,11 @@ func giveUpJournal(fsys vfs.FS, dir string) (changed bool, _ error) {
 		if err != nil {
 			return changed, err
 		}
-		if err := errors.Join(removeMark(lock, log), lock.Close()); err != nil {
+		err = archivefile.BeginGivingUp(lock, log)
+		if err == nil {
+			err = removeMark(lock, log)
+		}
+		if err := errors.Join(err, lock.Close()); err != nil {
 			return changed, err
 		}
 		changed = true
@@ -130,7 +135,7 @@ func checkNew(fsys vfs.FS, root string) error {
 		return nil // wal.Open reports the damage
 	}
 	waits := err == nil && !slices.Contains(has, segment.LockName) // with that file, an Open was interrupted
-	for log := range logsBelow(fsys, root, mostSearched) {
+	for log := range kind.LogsBelow(fsys, root, mostSearched) {
 		marked, err := redo.MarkedRoot(fsys, log)
 		if errors.Is(err, wal.ErrNeedsJournal) || waits && marked == "" && hasCrashed(fsys, log) {
 			return fmt.Errorf("%w: %s has no journal, and %s was not closed, so it may lack its newest records. "+
@@ -143,29 +148,6 @@ func checkNew(fsys vfs.FS, root string) error {
 
 // mostSearched is the number of names at which Open looks. Other logs are checked when they are opened.
 const mostSearched = 10_000
-
-// logsBelow returns an iterator over the directories of the logs in and below root, nearest first, with
-// the names in each. It looks at most at so many names.
-func logsBelow(fsys vfs.FS, root string, most int) iter.Seq2[string, []string] {
-	return func(yield func(string, []string) bool) {
-		queue := []string{root}
-		for i := 0; i < len(queue); i++ {
-			if vfs.HasFile(fsys, queue[i]) {
-				continue
-			}
-			names, _ := fsys.List(queue[i]) // a directory that cannot be read has no log that could be opened
-			if slices.Contains(names, segment.FrontName) && !yield(queue[i], names) {
-				return
-			}
-			names = slices.DeleteFunc(names, func(name string) bool {
-				return segment.IsHidden(name) || filepath.Ext(name) == segment.Ext // hidden are the snapshots of a file system
-			})
-			for _, name := range names[:min(len(names), most-len(queue))] {
-				queue = append(queue, filepath.Join(queue[i], name))
-			}
-		}
-	}
-}
 
 // hasCrashed reports whether the log in dir is neither closed nor open.
 func hasCrashed(fsys vfs.FS, dir string) bool {

@@ -184,3 +184,18 @@ func TestStreamWithRecordsAndWithoutARootIsRefused(t *testing.T) {
 		require.ErrorIs(t, s.tryOpen(), machine.ErrForeign)
 	})
 }
+
+func TestStoreThatIsAheadOfItsStreamGetsANewOne(t *testing.T) {
+	onStream(t, "the other streams stay", func(t *testing.T, s *site) {
+		o := s.mustOptions()
+		_, err := machine.OpenStore("db", &cursor{saved: 60}, o)
+		require.ErrorContains(t, err, `delete the stream "db", and set FirstLSN to 61`)
+		st, err := o.Set.Stream("db")
+		require.NoError(t, err)
+		require.NoError(t, st.Delete())
+		o.Log.FirstLSN = 61
+		m, err := machine.OpenStore("db", &cursor{saved: 60}, o)
+		require.NoError(t, err)
+		require.NoError(t, m.Close())
+	})
+}

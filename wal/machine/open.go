@@ -72,7 +72,7 @@ func OpenStore[S Store[R], R any](name string, store S, opts *Options) (*Machine
 			return s, p, fmt.Errorf("load the store: %w", err)
 		}
 		first, last := m.log.Bounds()
-		if err := checkStore(saved, first, last); err != nil {
+		if err := m.checkStore(saved, first, last); err != nil {
 			return s, p, err
 		}
 		root.Covered = first - 1 // only a flush proves that the store is durable
@@ -83,14 +83,18 @@ func OpenStore[S Store[R], R any](name string, store S, opts *Options) (*Machine
 }
 
 // checkStore returns ErrGap unless a log with these bounds continues a store.
-func checkStore(saved, first, last wal.LSN) error {
+func (m *core) checkStore(saved, first, last wal.LSN) error {
+	remove := "remove the log"
+	if m.opts.Set != nil { // the log has other machines too
+		remove = fmt.Sprintf("delete the stream %q", m.name)
+	}
 	switch {
 	case saved < first-1:
 		return fmt.Errorf("%w: the store ends at LSN %d, and the log begins at %d. Restore a newer copy of the store, "+
 			"or restore the log from an archive, from LSN %d on", ErrGap, saved, first, saved+1)
 	case saved > last:
-		return fmt.Errorf("%w: the store ends at LSN %d, and the log already at %d. Restore a newer copy of the log, or an "+
-			"older one of the store. To keep only the store, remove the log, and set FirstLSN to %d", ErrGap, saved, last, saved+1)
+		return fmt.Errorf("%w: the store has saved LSN %d, but the log ends at %d. Restore a newer copy of the log, or an "+
+			"older one of the store. To keep only the store, %s, and set FirstLSN to %d", ErrGap, saved, last, remove, saved+1)
 	}
 	return nil
 }

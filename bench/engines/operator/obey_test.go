@@ -62,10 +62,10 @@ type step struct {
 // obey runs verify and repair, and then each command that walctl prints. The shortest courses come first, since
 // they have the fewest warnings.
 func (o *operator) obey(damaged tree) {
-	c := o.run(course{files: damaged}, "verify", o.log)
+	c := o.run(course{files: damaged}, o.typed("verify", o.log)...)
 	o.start(c)
 	o.offer(c, 0)
-	o.todo = append(o.todo, step{c, command{args: []string{"repair", o.log}}})
+	o.todo = append(o.todo, step{c, command{args: o.typed("repair", o.log)}})
 	for len(o.todo) > 0 {
 		s := o.todo[0]
 		o.todo = o.todo[1:]
@@ -90,7 +90,7 @@ func (o *operator) offer(c course, from int) {
 	for _, out := range c.outputs[from:] {
 		for _, line := range linesFor(out.text, o.truth.saved) {
 			for _, cmd := range commandsIn(line) {
-				isVerify := slices.Equal(cmd.args, []string{"verify", o.log}) || slices.Equal(cmd.args, []string{"verify", newDir})
+				isVerify := slices.Equal(cmd.args, o.typed("verify", o.log)) || slices.Equal(cmd.args, o.typed("verify", newDir))
 				if !isVerify && c.remedies < maxRemedies { // verify follows each change anyway
 					o.todo = append(o.todo, step{c, cmd})
 				}
@@ -137,7 +137,7 @@ func (o *operator) take(s step) {
 		c.files = c.files.without(outFile)
 	}
 	if changed || isRemedy && exit == 0 {
-		c = o.run(c, "verify", o.log)
+		c = o.run(c, o.typed("verify", o.log)...)
 		o.result(c, exit)
 	}
 	o.offer(c, from)

@@ -86,7 +86,7 @@ func tryRow(t *testing.T, row string) (remedies int) {
 }
 
 func undamaged(r *rig, f *fixture) (violations []violation) {
-	for _, args := range [][]string{{"verify", f.log}, {"repair", f.log}, {"verify", copyDir}} {
+	for _, args := range [][]string{r.typed("verify", f.log), r.typed("repair", f.log), r.typed("verify", copyDir)} {
 		if out := r.walctl(f.files, args...); out.exit != 0 {
 			violations = append(violations, violation{wholeIsSound, f.String(), "nothing is damaged", course{}.then(out)})
 		}

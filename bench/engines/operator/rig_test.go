@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -38,6 +37,14 @@ func newRig(t *testing.T, o owner) *rig {
 	return &rig{t: t, owner: o, dir: scratch(t), outputs: map[string]output{}, states: map[string]state{}}
 }
 
+// typed returns a command that the operator runs unasked. A printed one gets no keys that it does not name.
+func (r *rig) typed(command, dir string) []string {
+	if r.owner.encrypted {
+		return []string{command, "-keys", keyFile, dir}
+	}
+	return []string{command, dir}
+}
+
 func (r *rig) walctl(files tree, args ...string) output {
 	id := fmt.Sprint(files.hash(), args)
 	if out, ok := r.outputs[id]; ok {
@@ -47,9 +54,6 @@ func (r *rig) walctl(files tree, args ...string) output {
 	ctx, cancel := context.WithTimeout(r.t.Context(), hang)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, walctlPath, args...)
-	if r.owner.encrypted && slices.Contains(takesKeys, args[0]) {
-		cmd.Args = slices.Insert(cmd.Args, 2, "-keys", keyFile)
-	}
 	cmd.Dir = r.dir
 	text, err := cmd.CombinedOutput()
 	require.NotNil(r.t, cmd.ProcessState, err)

@@ -22,7 +22,6 @@ const (
 
 var (
 	placeholders = map[string]string{"COPY": copyDir, "OUT": outFile, "NEW": newDir}
-	takesKeys    = []string{"verify", "repair"}
 	changesLog   = []string{"repair", "import", "drop"}
 
 	endOfCommand = regexp.MustCompile(`, then |\. |: `)
@@ -32,12 +31,12 @@ var (
 	// A line with this condition has the other case after "Otherwise".
 	ifSaved = regexp.MustCompile(`(?i)if .*store has saved LSN (\d+)`)
 	// The operator does this before NEW takes the log's place.
-	verifyNew = regexp.MustCompile(`walctl verify (NEW|` + newDir + `)`)
+	verifyNew = regexp.MustCompile(`walctl verify (-keys \S+ )?(NEW|` + newDir + `)`)
 	// This consent is a command that the operator runs next.
 	acceptLoss = regexp.MustCompile(`walctl (repair (-stream \S+ )?-accept-\S+|drop)`)
-	// The set opens after this warning, and its machine has that error.
-	stoppedShard      = regexp.MustCompile(`state machines lack records, and may not open .*"shard"`)
-	stoppedShardError = regexp.MustCompile(`^machine: open shard: `)
+	// The set opens after this warning, and the owner of a stream has that error.
+	stoppedShard      = regexp.MustCompile(`lack records, so their state machines or raft groups may not open`)
+	stoppedShardError = regexp.MustCompile(`^(machine: open shard|etcdraft: open group "\w+"): `)
 	// The operator does this by hand.
 	copySnapshots = regexp.MustCompile(`copy snapshot-\* from`)
 

@@ -24,6 +24,18 @@ type Log struct {
 	Keys *keyring.Ring
 }
 
+// Operands returns the end of a printed verify or repair: the keys if the log needs them, and the directory.
+func (l Log) Operands() string { return l.KeysFlag() + words.Quoted(l.Path) }
+
+// KeysFlag returns the flag -keys and a space, or "" if walctl has no keys or the log needs none.
+func (l Log) KeysFlag() string {
+	front, _, err := l.ReadFront()
+	if l.Keys == nil || !l.Keys.HasKeys() || err == nil && front.Codecs&segment.CodecEncrypted == 0 {
+		return ""
+	}
+	return "-keys " + words.Quoted(l.Keys.Path()) + " "
+}
+
 // VisibleMeta returns the part of the meta in force that needs no key.
 func VisibleMeta(plan *recovery.Plan) []byte { return codec.Visible(plan.MetaCodec, plan.Meta) }
 

@@ -17,7 +17,7 @@ import (
 // GiveUp calls lose, which drops records and closes the log. Then it marks the log as restored. After an error,
 // any record may be lost, so the file GivingUp stays.
 func (d Dir) GiveUp(lose func() error) error {
-	if err := d.whileLocked(func(d Dir) error { return d.createOnce(archivefile.GivingUp, "") }); err != nil {
+	if err := d.whileLocked(func(d Dir) error { return archivefile.BeginGivingUp(d.FS, d.Path) }); err != nil {
 		return err
 	}
 	if err := lose(); err != nil {
@@ -26,19 +26,24 @@ func (d Dir) GiveUp(lose func() error) error {
 	return d.MarkRestored()
 }
 
-// IsRestored reports whether the log has the mark.
+// IsRestored reports whether the log has the mark, or the file that stands for it.
 func (d Dir) IsRestored() bool {
-	front, _, _ := d.ReadFront() // without FRONT it does not open
-	return front.Ended && d.Has(archivefile.Restored)
+	return d.Has(archivefile.GivingUp) || d.Has(archivefile.Restored) && d.IsCopy()
 }
 
-// IsGivingUp reports whether [Dir.GiveUp] was interrupted.
-func (d Dir) IsGivingUp() bool { return d.Has(archivefile.GivingUp) }
+// IsCopy reports whether FRONT ends the log, as that of a backup does.
+func (d Dir) IsCopy() bool {
+	front, _, _ := d.ReadFront() // without FRONT it does not open
+	return front.Ended
+}
+
+// KeepAll undoes a [Dir.GiveUp] that has failed before it has dropped a record.
+func (d Dir) KeepAll() error { return d.whileLocked(Dir.endGivingUp) }
 
 // MarkRestored makes wal.Open return wal.ErrRestored under Options.RefuseRestored. The log must be closed.
 func (d Dir) MarkRestored() error {
 	return d.whileLocked(func(d Dir) error {
-		if err := d.createOnce(archivefile.Restored, "{}\n"); err != nil { // a note that names no archive
+		if err := d.note(); err != nil {
 			return err
 		}
 		if err := d.end(); err != nil {
@@ -47,6 +52,9 @@ func (d Dir) MarkRestored() error {
 		return d.endGivingUp()
 	})
 }
+
+// MarkCopy makes the closed log a backup.
+func (d Dir) MarkCopy() error { return d.whileLocked(Dir.end) }
 
 // end writes a FRONT that says where the log ends, as that of a checkpoint does.
 func (d Dir) end() error {
@@ -77,9 +85,9 @@ func (d Dir) endGivingUp() error {
 	return d.FS.SyncDir(d.Path)
 }
 
-// createOnce makes a durable file with that text. It keeps a file that is there, unless a crash has left it empty.
-func (d Dir) createOnce(name, text string) error {
-	path := filepath.Join(d.Path, name)
+// note makes a durable note of a restore that names no archive. It keeps a note that is there, unless a crash has left it empty.
+func (d Dir) note() error {
+	path := filepath.Join(d.Path, archivefile.Restored)
 	file, err := d.FS.Create(path)
 	if errors.Is(err, fs.ErrExist) {
 		file, err = d.FS.Open(path, vfs.ReadWrite)
@@ -90,7 +98,7 @@ func (d Dir) createOnce(name, text string) error {
 	defer file.Close() // after the sync, its error means nothing
 	info, err := file.Stat()
 	if err == nil && info.Size == 0 {
-		_, err = file.WriteAt([]byte(text), 0)
+		_, err = file.WriteAt([]byte("{}\n"), 0)
 	}
 	if err == nil {
 		err = file.Sync()

@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/archivefile"
 	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/internal/owner"
@@ -51,7 +52,11 @@ func (r *repairer) giveUp(ctx context.Context) (Result, error) {
 	if loss.Kind != kind.Plain {
 		result.Advice = append(result.Advice, timelineAdvice)
 	}
+	wasRestored := r.log.IsRestored()
 	err = r.log.GiveUp(func() error {
+		if err := r.markDependents(loss.Kind); err != nil {
+			return err
+		}
 		log, err := wal.Open(r.log.Path, &o)
 		if err != nil {
 			return err
@@ -59,7 +64,33 @@ func (r *repairer) giveUp(ctx context.Context) (Result, error) {
 		result.Summary = summaryOf(log)
 		return log.Close()
 	})
+	if err != nil && !wasRestored && r.isUnchanged(plan) { // a copy may still repair it
+		err = errors.Join(err, r.log.KeepAll())
+	}
 	return result, err
+}
+
+// markDependents marks the logs that lose records together with this one.
+func (r *repairer) markDependents(k *kind.Kind) error {
+	if k.Dependents == nil {
+		return nil
+	}
+	dir, err := r.log.FS.Abs(r.log.Path)
+	if err != nil {
+		return err
+	}
+	for _, log := range k.Dependents(r.log.FS, dir) {
+		if err := archivefile.BeginGivingUp(r.log.FS, log); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isUnchanged reports whether the log still has the damage and the segments of before.
+func (r *repairer) isUnchanged(before *recovery.Plan) bool {
+	now, err := recovery.Examine(r.cfg)
+	return err == nil && now.NextID == before.NextID && now.Refusal() != nil && now.Refusal().Error() == before.Refusal().Error()
 }
 
 // checkLoss returns an error unless the operator has named the loss, and the owner opens what is left.
@@ -103,12 +134,15 @@ func (r *repairer) giveUpInStream() (result Result, err error) {
 		}
 		return nil
 	}
-	if r.log.IsRestored() { // the other streams lose nothing here, but Open would take the mark away
-		err = r.log.GiveUp(end)
-	} else {
+	if !r.log.IsRestored() {
 		err = end()
+		return result, err
 	}
-	return result, err
+	markErr := r.log.GiveUp(func() error { // the other streams lose nothing here, but Open takes the mark away
+		err = end()
+		return nil
+	})
+	return result, errors.Join(err, markErr)
 }
 
 func (r *repairer) endMachine(set *streams.Set) (result Result, err error) {
@@ -151,7 +185,7 @@ func (r *repairer) giveUpChanges(check *verify.SetCheck) (Result, error) {
 		return set.Close()
 	})
 	result.Advice = slices.Concat(result.Advice, check.Consequences(),
-		[]string{"To list those of these records that cannot be read: walctl verify " + words.Quoted(r.log.Path)})
+		[]string{"To list those of these records that cannot be read: walctl verify " + r.log.Operands()})
 	return result, err
 }
 

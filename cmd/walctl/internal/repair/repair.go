@@ -142,7 +142,7 @@ func (r *repairer) checkSetOptions() error {
 			harm = "with -drop-all would delete all streams, and the set would not open"
 		}
 		return fmt.Errorf("repair: %s is a set of streams, and -accept-loss %s. Instead: %s",
-			r.log.Path, harm, verify.RescueSteps(r.log.Path))
+			r.log.Path, harm, verify.RescueSteps(r.log))
 	case !r.isSet && o.AcceptLostChanges:
 		return fmt.Errorf("repair: -accept-lost-changes is for a set of streams, and %s has a plain log", r.log.Path)
 	}

@@ -25,7 +25,7 @@ func (r *repairer) report(ctx context.Context, repairs int) (Result, error) {
 	case ownerErr != nil:
 		result = Result{Summary: ownerErr.Error(), Advice: []string{remedy}}
 	case verify.HidesRecords(r.cfg, plan):
-		return Result{Summary: verify.SurplusSummary(plan), Advice: verify.SurplusAdvice(r.log.Path)}, nil
+		return Result{Summary: verify.SurplusSummary(plan), Advice: verify.SurplusAdvice(r.log, plan)}, nil
 	case plan.Report.Tail == recovery.TailAmbiguous:
 		result.Summary = "nothing is left to repair here; the next Open will cut off the end, " +
 			"which is an interrupted write or damaged records"
@@ -74,5 +74,5 @@ func (r *repairer) reportSet(ctx context.Context, plan *recovery.Plan, ofLog Res
 	case set.HasLostChanges() && r.opts.AcceptLostChanges:
 		return r.giveUpChanges(set)
 	}
-	return Result{Summary: set.Summary(), Advice: set.Advice(r.log.Path, plan)}, nil
+	return Result{Summary: set.Summary(), Advice: set.Advice(plan)}, nil
 }

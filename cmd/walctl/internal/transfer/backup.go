@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/repair"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/raftfile"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -123,6 +124,9 @@ func (b *backup) nameLeftOut(last segment.LSN, meta []byte) {
 	}
 	if r := plan.Report; r.Last == last && r.LostTo > last && r.LostTo == b.before.LostTo { // a write would have ended meanwhile
 		b.warn("the end of %s does not verify, so the backup lacks %s: see \"walctl verify\"", b.log.Path, words.Span(last+1, r.LostTo))
+	}
+	if outside := kind.Of(meta).Outside; outside != nil && outside(meta) != "" {
+		b.warn("the backup lacks %s", outside(meta))
 	}
 	_, isNode := raftfile.Named(meta)
 	for _, name := range plan.Report.Strays {

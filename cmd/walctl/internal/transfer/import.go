@@ -74,8 +74,8 @@ func Import(ctx context.Context, path string, dir logdir.Dir, o ImportOptions) (
 	}
 	i := &importer{ctx: ctx, opts: o, kind: kind.Plain, out: builder{stage: stage, segmentSize: o.SegmentSize}}
 	err = i.makeLog(r, stage)
-	if err == nil && i.hasLost() {
-		err = stage.markRestored()
+	if err == nil {
+		err = i.mark(stage.log())
 	}
 	err = stage.finish(err)
 	if err != nil {
@@ -123,9 +123,20 @@ func (i *importer) makeLog(r *stream.Reader, stage *staging) error {
 
 const recordsOnlyAdvice = "To make a log that only tools can read, pass -records-only"
 
+// mark makes a raft node refuse the new log if that has lost something, and warn if it is a backup.
+func (i *importer) mark(log logdir.Dir) error {
+	switch {
+	case i.hasLost():
+		return log.MarkRestored()
+	case i.origin == errWasBackup:
+		return log.MarkCopy()
+	}
+	return nil
+}
+
 // hasLost reports whether the new log may lack the newest meta of the saved one, or any record but the oldest ones.
 func (i *importer) hasLost() bool {
-	return i.hadGap || i.cut || i.end != 0 || i.oldMeta && i.out.log.Meta() != nil
+	return i.origin == errWasRestored || i.hadGap || i.cut || i.end != 0 || i.oldMeta && i.out.log.Meta() != nil
 }
 
 // result describes the new log. next is the LSN after the input.

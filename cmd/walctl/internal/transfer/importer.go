@@ -33,6 +33,7 @@ type importer struct {
 	empty   int         // records that fill gaps
 	oldMeta bool        // there was a gap after the last meta
 	hadGap  bool        // the input lacks records that the options have asked for
+	origin  error       // errWasRestored, errWasBackup or nil
 	cut     bool        // the input was cut off
 }
 
@@ -71,6 +72,10 @@ func (i *importer) take(p recovery.Piece) error {
 	if p.Kind == recovery.PieceMeta {
 		return i.takeMeta(p)
 	}
+	if origin := originIn(p); origin != nil {
+		i.origin = origin
+		return nil
+	}
 	switch {
 	case p.LSN < i.next:
 		return fmt.Errorf("LSN %d follows LSN %d, want LSNs that rise", p.LSN, i.next-1)
@@ -94,6 +99,16 @@ func (i *importer) take(p recovery.Piece) error {
 		return err
 	}
 	return i.addRecord(p)
+}
+
+// originIn returns errWasRestored or errWasBackup if p is such a gap.
+func originIn(p recovery.Piece) error {
+	for _, origin := range []error{errWasRestored, errWasBackup} {
+		if p.Why != nil && p.Why.Error() == origin.Error() && p.Last < p.LSN {
+			return origin
+		}
+	}
+	return nil
 }
 
 func (i *importer) addRecord(p recovery.Piece) error {

@@ -12,7 +12,7 @@ import (
 // Some owners know their records by their LSNs, so these must stay. Their gaps get empty records, which they take
 // for damaged ones.
 
-const keepAdvice = "To keep the state before the first gap, pass -keep-to-gap"
+const keepAdvice = "To keep the state before the first gap, pass -keep-to-gap. \"walctl repair\" on the damaged log says if an import with -from keeps more"
 
 // takeGap decides what happens at a gap.
 func (i *importer) takeGap(p recovery.Piece) error {

@@ -87,10 +87,8 @@ func (s *staging) declare(codecs segment.Codec, key segment.KeyID) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
-// markRestored marks the closed log in temp, so that a raft node refuses it.
-func (s *staging) markRestored() error {
-	return logdir.Dir{FS: stagingFS{s.fsys, s}, Path: s.temp}.MarkRestored()
-}
+// log returns the directory of the new log.
+func (s *staging) log() logdir.Dir { return logdir.Dir{FS: stagingFS{s.fsys, s}, Path: s.temp} }
 
 // finish moves the log into dir if err is nil. Otherwise it removes all that import has made, and
 // returns err.

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/kind"
+	"github.com/tidemark/tidemark/recovery"
 )
 
 // This file chooses the remedies for a damaged log. A printed command is a promise:
@@ -18,12 +20,17 @@ import (
 // text then only describes it, and has no command to paste.
 // The test in bench/engines/operator runs every printed command.
 
-// fromAdvice comes before the directory of the log.
-const fromAdvice = "To take what is damaged from a backup or another copy: walctl repair -from COPY "
+// fromAdvice offers a repair from a copy. Only FRONT says which copy fits.
+func fromAdvice(log content.Log, plan *recovery.Plan) []string {
+	if !plan.Exists {
+		return nil
+	}
+	return []string{"To take what is damaged from a backup or another copy: walctl repair -from COPY " + log.Operands()}
+}
 
 // adviceBeforeRepair names no range to give up, since a repair may make it smaller.
 func (l Loss) adviceBeforeRepair() []string {
-	repair := "To repair what can be repaired without any loss: walctl repair " + words.Quoted(l.log.Path)
+	repair := "To repair what can be repaired without any loss: walctl repair " + l.log.Operands()
 	remedies, _ := l.remedies()
 	return slices.Concat([]string{repair}, remedies, l.beforeDamage())
 }
@@ -47,8 +54,7 @@ func (l Loss) beforeDamage() []string {
 
 // remedies says how to get records back. lastResort says how to end the log before the damage, or is empty.
 func (l Loss) remedies() (lines []string, lastResort string) {
-	dir := words.Quoted(l.log.Path)
-	lines = []string{fromAdvice + dir, "To save every record that can be read: walctl recover " + dir + " OUT"}
+	lines = append(fromAdvice(l.log, l.start), "To save every record that can be read: walctl recover "+words.Quoted(l.log.Path)+" OUT")
 	switch {
 	case l.Kind.HasStreams: // and walctl lacks the keys to them
 		return append(lines, "To see what the streams have lost, pass -keys."), ""
@@ -70,6 +76,7 @@ func (l Loss) remedies() (lines []string, lastResort string) {
 			lines = append(lines, "The damage may also hide "+words.Span(h.first, h.last)+" from it.")
 		}
 		lines = append(lines, "If it needs them, and no copy has them: "+l.Kind.Restore+".")
+		lines = append(lines, l.savedElsewhereAdvice()...)
 		return lines, l.describeEnd("To go on without them, and without all later records")
 	case mayStart:
 		lines = append(lines, "Start the program first: it goes on if it has saved the damaged records elsewhere. "+
@@ -80,11 +87,12 @@ func (l Loss) remedies() (lines []string, lastResort string) {
 	if err := l.EndRefusal(); err != nil {
 		return append(lines, l.NoRemedy(err)), ""
 	}
+	lines = append(lines, "A backup or an archive may have more than the log. Compare before you give up records.")
 	return lines, "To end it there: " + l.endCommand()
 }
 
 func (l Loss) endCommand() string {
-	return fmt.Sprintf("walctl repair -accept-loss %s -reuse-lsns %s", l.Range, words.Quoted(l.log.Path))
+	return fmt.Sprintf("walctl repair -accept-loss %s -reuse-lsns %s", l.Range, l.log.Operands())
 }
 
 // outlook says whether the owner starts with the damaged log.
@@ -132,11 +140,16 @@ func (l Loss) losslessAdvice() (lines []string) {
 
 // savedElsewhereAdvice is for an owner that alone knows which records it needs.
 func (l Loss) savedElsewhereAdvice() []string {
-	isKnown := l.Kind.OnDamage != kind.Replays || l.Kind.Oldest(l.newestMeta()) != 0
-	if isKnown || l.found.lastLost == 0 || l.found.endUnknown {
+	lost := l.found.lastLost
+	switch {
+	case lost == 0 || l.found.endUnknown:
 		return nil
+	case l.Kind.OnDamage == kind.Replays && l.Kind.Oldest(l.newestMeta()) == 0:
+		return []string{fmt.Sprintf("If the machine's store has saved LSN %d, nothing is lost: walctl import -from %d OUT NEW", lost, lost+1)}
+	case l.Kind.Renumbers && l.found.next > lost+1:
+		return []string{fmt.Sprintf("If the program no longer needs the records up to LSN %d, keep the later ones: import OUT with -from %d.", lost, lost+1)}
 	}
-	return []string{fmt.Sprintf("If the machine's store has saved LSN %d, nothing is lost: walctl import -from %d OUT NEW", l.found.lastLost, l.found.lastLost+1)}
+	return nil
 }
 
 // passingAdvice is for an owner that passes damage.

@@ -69,9 +69,9 @@ func (v *Result) Advice(ctx context.Context) (n Notes, err error) {
 		n.addf("To save every record that can be read: walctl recover %s OUT", dir)
 	case v.isDamagedSet():
 		if v.IsDamaged() {
-			n.addf("First, to repair what can be repaired without any loss: walctl repair %s", dir)
+			n.addf("First, to repair what can be repaired without any loss: walctl repair %s", v.log.Operands())
 		}
-		n = append(n, v.Set.Advice(v.cfg.Dir, v.Plan)...)
+		n = append(n, v.Set.Advice(v.Plan)...)
 	case v.Plan.Refusal() != nil:
 		err = v.noteRefusal(ctx, &n)
 	default:
@@ -92,8 +92,8 @@ func (v *Result) noteContent(n *Notes) {
 	if v.OwnerErr != nil {
 		n.addf("%s", v.ownerRemedy)
 	}
-	if v.log.IsRestored() || v.log.IsGivingUp() {
-		n.addf("The log was restored, or has given up records. If it has a raft node, that refuses it without the option AcceptRestored.")
+	if v.log.IsRestored() {
+		n.addf("The log was restored, or has given up records. A raft node must not start from it: see the option AcceptRestored.")
 	}
 	if v.snapshot != nil {
 		n.addf("%s", v.snapshot.Advice())

@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/internal/raftfile"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -23,6 +25,7 @@ import (
 type SetCheck struct {
 	Costs []Cost
 
+	log     content.Log
 	stats   streams.Stats
 	refusal error       // why Open refuses the set; nil: it does not
 	accepts bool        // Open succeeds with AcceptLoss; the other fields then describe that result
@@ -30,8 +33,8 @@ type SetCheck struct {
 	hidden  bool        // something is lost, and recover reads records that the log cannot
 
 	snapshots []string // advice for each snapshot file of a raft group that is damaged or missing
-	machines  []string // advice for each machine that lacks records
-	stopped   []string // the names of these machines, in quotes
+	machines  []string // advice for each machine and raft group that lacks records
+	stopped   []string // their names, in quotes
 	nameless  []string // the names that the set has given to streams that have lost their own
 }
 
@@ -44,7 +47,7 @@ type Cost struct {
 
 // CheckSet opens the set on the file system of cfg, and reads every live record. Damage is in the result.
 func CheckSet(ctx context.Context, log content.Log, cfg recovery.Config) (*SetCheck, error) {
-	c := new(SetCheck)
+	c := &SetCheck{log: log}
 	o := streams.Options{Log: wal.Options{FS: cfg.FS, ReadOnly: true}}
 	set, err := log.OpenSet(o)
 	if errors.Is(err, segment.ErrCorrupt) {
@@ -88,7 +91,8 @@ func (c *SetCheck) checkStream(ctx context.Context, cfg recovery.Config, st *str
 			lastLost = p.Last
 		}
 	}
-	c.checkMachine(cfg.Dir, st, lastLost)
+	c.checkMachine(st, lastLost)
+	c.checkGroup(st)
 	var damage *content.SnapshotError
 	if err := content.CheckGroupSnapshot(cfg, st); !errors.As(err, &damage) {
 		return err
@@ -100,14 +104,14 @@ func (c *SetCheck) checkStream(ctx context.Context, cfg recovery.Config, st *str
 
 // checkMachine adds advice if st has a machine that does not open. lastLost is the last record of st that
 // cannot be read, or 0.
-func (c *SetCheck) checkMachine(dir string, st *streams.Stream, lastLost segment.LSN) {
+func (c *SetCheck) checkMachine(st *streams.Stream, lastLost segment.LSN) {
 	root, err := machinefmt.ParseRoot(st.Meta())
 	if err != nil || lastLost <= root.Covered && content.StreamGap(st) == nil {
 		return
 	}
 	end, err := content.LastWhole(st)
 	flags := fmt.Sprintf("-stream %s -accept-loss %d-%d -reuse-lsns", words.Quoted(st.Name()), end+1, st.LastLSN())
-	advice := fmt.Sprintf("to keep the machine's state before the damage: walctl repair %s %s", flags, words.Quoted(dir))
+	advice := fmt.Sprintf("to keep the machine's state before the damage: walctl repair %s %s", flags, c.log.Operands())
 	lastResort := fmt.Sprintf("%s, or repair with the flags %s, which keeps the state before the damage.", kind.Machine.Restore, flags)
 	if err != nil {
 		advice = fmt.Sprintf("%s. %s.", words.Plain(err), kind.Machine.Restore)
@@ -119,6 +123,18 @@ func (c *SetCheck) checkMachine(dir string, st *streams.Stream, lastLost segment
 	}
 	c.stopped = append(c.stopped, strconv.Quote(st.Name()))
 	c.machines = append(c.machines, fmt.Sprintf("Stream %q: %s", st.Name(), advice))
+}
+
+// checkGroup adds advice if st has a raft group that does not open. An accepted loss may leave a part of its batch.
+func (c *SetCheck) checkGroup(st *streams.Stream) {
+	first := st.FirstLSN()
+	meta := st.Meta()
+	err := raftfile.CheckEntries(meta, first, st.LastLSN())
+	if err == nil || !bytes.Equal(meta, st.Meta()) { // a running node has gone on
+		return
+	}
+	c.stopped = append(c.stopped, strconv.Quote(st.Name()))
+	c.machines = append(c.machines, fmt.Sprintf("Group %q: %v. %s.", st.Name(), err, kind.Of(meta).Restore))
 }
 
 // hidesRecords reports whether log cannot read a record that is whole, as after damage to the head of
@@ -158,7 +174,7 @@ func (c *SetCheck) Summary() string {
 	case c.lost > 0:
 		return fmt.Sprintf("%s of the streams cannot be read", words.Count(c.lost, "record"))
 	case c.machines != nil:
-		return fmt.Sprintf("%s cannot be opened", words.Count(len(c.machines), "state machine"))
+		return fmt.Sprintf("the owner of %s cannot be opened", words.Count(len(c.machines), "stream"))
 	case c.snapshots != nil:
 		return fmt.Sprintf("%s of raft groups cannot be read", words.Count(len(c.snapshots), "snapshot"))
 	case c.nameless != nil:
@@ -171,8 +187,8 @@ func (c *SetCheck) Summary() string {
 func (c *SetCheck) Consequences() []string {
 	lines := append([]string{kind.Set.Loses}, c.namelessAdvice()...)
 	if c.stopped != nil {
-		lines = append(lines, fmt.Sprintf("These state machines lack records, and may not open until you restore them or give up more: %s. "+
-			"Afterwards, verify says how.", strings.Join(c.stopped, " ")))
+		lines = append(lines, fmt.Sprintf("These streams lack records, so their state machines or raft groups may not open: %s. "+
+			"Afterwards, verify says how to restore them, or what more to give up.", strings.Join(c.stopped, " ")))
 	}
 	return append(lines, kind.Set.Consent)
 }
@@ -186,20 +202,20 @@ func (c *SetCheck) namelessAdvice() []string {
 		"\"A shard that has lost its name\" in docs/library/machine.md.", strings.Join(c.nameless, " "), kind.Set.Restore)}
 }
 
-// RescueSteps names the commands that keep all that can be read of the set in dir.
-func RescueSteps(dir string) string {
-	return "walctl recover " + words.Quoted(dir) + " OUT, then walctl import OUT NEW. " +
-		"Then walctl verify NEW says what the streams have lost"
+// RescueSteps names the commands that keep all that can be read of a set.
+func RescueSteps(log content.Log) string {
+	return "walctl recover " + words.Quoted(log.Path) + " OUT, then walctl import OUT NEW. " +
+		"Then walctl verify " + log.KeysFlag() + "NEW says what the streams have lost"
 }
 
-// Advice says what Open does with the set in dir, and what the operator can do. plan describes the set's log.
-func (c *SetCheck) Advice(dir string, plan *recovery.Plan) (lines []string) {
+// Advice says what Open does with the set, and what the operator can do. plan describes the set's log.
+func (c *SetCheck) Advice(plan *recovery.Plan) (lines []string) {
 	isDamaged := plan.Refusal() != nil
 	if isDamaged {
-		lines = append(lines, fromAdvice+words.Quoted(dir))
+		lines = fromAdvice(c.log, plan)
 	}
 	if isDamaged || c.refusal != nil || c.lost > 0 {
-		lines = append(lines, c.adviceForRecords(dir)...)
+		lines = append(lines, c.adviceForRecords()...)
 	}
 	if c.refusal != nil { // the other findings are about a set that does not exist yet
 		return lines
@@ -207,26 +223,26 @@ func (c *SetCheck) Advice(dir string, plan *recovery.Plan) (lines []string) {
 	return slices.Concat(lines, c.namelessAdvice(), c.snapshots, c.machines)
 }
 
-func (c *SetCheck) adviceForRecords(dir string) []string {
+func (c *SetCheck) adviceForRecords() []string {
 	switch {
 	case c.HasLostChanges():
 		lost := fmt.Sprintf("Open can read no copy of %s, and one may be a truncation. "+
 			"If you have a backup or a replica, restore the set from that.", words.Count(c.stats.LostChanges, "change"))
-		return slices.Concat([]string{lost}, c.Consequences(), []string{"To go on without: walctl repair -accept-lost-changes " + words.Quoted(dir)})
+		return slices.Concat([]string{lost}, c.Consequences(), []string{"To accept that: walctl repair -accept-lost-changes " + c.log.Operands()})
 	case c.refusal != nil:
 		return []string{
 			"Open refuses this set and changes nothing: " + words.Plain(c.refusal),
-			"If you have a backup or a replica, restore the set from that.",
-			"To keep all that can be read: " + RescueSteps(dir) + ".",
+			"To keep all that can be read: " + RescueSteps(c.log) + ".",
+			"If they have lost too much, restore the set from a backup or a replica.",
 		}
 	case c.hidden:
-		return []string{"Open succeeds, but the damage hides records that are whole. To get them back: " + RescueSteps(dir) + "."}
+		return []string{"Open succeeds, but the damage hides records that are whole. To get them back: " + RescueSteps(c.log) + "."}
 	case c.lost > 0:
 		return []string{"Open succeeds, and all other records of the streams can be read. " +
 			"Restore the lost ones from a backup or a replica, or let the program truncate them. " +
-			"If their segment is gone, repair cannot help: walctl cat -stream reads them from a backup, " +
+			"If the set has dropped their segment, repair cannot help: walctl cat -stream reads them from a backup, " +
 			"and walctl restore takes them from an archive."}
 	}
-	return []string{"Open succeeds without the damaged records. They were dead, or a recap repeats them, or their loss was accepted. " +
+	return []string{"Open succeeds without the damaged records. No stream needs them, or their loss was accepted. " +
 		"The damage goes away when the set drops these segments. Until then, a backup fails."}
 }

@@ -7,7 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -60,12 +62,24 @@ func SurplusSummary(plan *recovery.Plan) string {
 }
 
 // SurplusAdvice says what to do if [HidesRecords] is true.
-func SurplusAdvice(dir string) (n Notes) {
-	front := filepath.Join(dir, segment.FrontName)
-	n.addf("If files of a backup were copied into a log, do not start the program. To keep the newer records: mv %s %s && walctl repair %s",
-		words.Quoted(front), words.Quoted(front+".backup"), words.Quoted(dir))
+func SurplusAdvice(log content.Log, plan *recovery.Plan) (n Notes) {
+	front := filepath.Join(log.Path, segment.FrontName)
+	keep := "walctl repair " + log.Operands()
+	if first := newerSurplus(plan)[0].First; first > plan.Next { // the log had dropped the records in between
+		keep = fmt.Sprintf("walctl recover %s OUT, then walctl import %sOUT NEW", words.Quoted(log.Path), fromFlag(plan, first))
+	}
+	n.addf("If files of a backup were copied into a log, do not start the program. To keep the newer records: mv %s %s && %s",
+		words.Quoted(front), words.Quoted(front+".backup"), keep)
 	n.addf("If this is a copy of a backup, its FRONT may be out of date: copy the backup again.")
 	return n
+}
+
+// fromFlag returns the flag of import that leaves out the records before first. Some owners get empty records instead.
+func fromFlag(plan *recovery.Plan, first segment.LSN) string {
+	if kind.OfPlan(plan).KeepsLSNs() {
+		return ""
+	}
+	return fmt.Sprintf("-from %d ", first)
 }
 
 // noteSurplus names the records that Open would set aside.
@@ -78,7 +92,7 @@ func (v *Result) noteSurplus(n *Notes) {
 	}
 	switch {
 	case v.hidesRecords:
-		*n = append(*n, SurplusAdvice(v.cfg.Dir)...)
+		*n = append(*n, SurplusAdvice(v.log, v.Plan)...)
 	case len(v.Plan.Surplus) > 0:
 		n.addf("A backup to this directory runs, or was interrupted. The next one completes it.")
 	}
@@ -91,7 +105,8 @@ func noteAside(n *Notes, names []string) {
 		return
 	}
 	n.addf("A recovery has set these files aside, and the log does not read them: %s", strings.Join(names, " "))
-	n.addf("To save their records, copy them to a new directory without the suffix %s, and use \"walctl recover\" there.", segment.QuarantinedExt)
+	n.addf("To save their records, copy them to a new directory without the suffix %s, and use \"walctl recover\" there. "+
+		"To make a whole log of that, add the log's segments with lower numbers, but not its FRONT.", segment.QuarantinedExt)
 }
 
 // describe says what the files have.
