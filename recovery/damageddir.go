@@ -284,11 +284,13 @@ func (d *damagedDir) findFirst() {
 // segment followed. isCut: the file of the newest segment is missing or too short.
 func (d *damagedDir) endOf(last segment.Group) (isSealed, isCut bool) {
 	f := d.last
-	if d.front.Ended || f == nil {
+	switch {
+	case d.front.Ended || f == nil:
 		return false, false
-	}
-	if isMarkOfClose(last) { // it may end an earlier run
-		return false, f.id < d.front.Newest || f.id == d.front.Newest && f.err != nil
+	case f.id < d.front.Newest: // a file that was made in advance has kept the walk from missing that segment
+		return false, true
+	case isMarkOfClose(last):
+		return false, false
 	}
 	endsEarly := f.id == d.front.Trimmed || f.id == d.front.Newest && f.reached < d.front.Proved
 	return last.Kind == segment.KindSeal, endsEarly || f.err != nil || f.size < d.front.FullSize(f.Header)

@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
+	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/journal"
 	"github.com/tidemark/tidemark/wal/streams"
@@ -145,13 +146,14 @@ func TestImportMarksOnlyALogThatHasLostSomething(t *testing.T) {
 	}
 }
 
-// The mark of a Close ends only the first run. FRONT names the segment of the second one.
-func TestLostSegmentAfterACloseIsMissing(t *testing.T) {
+// The segment before it has no seal, and the next file is unused. So only FRONT shows the loss.
+func TestLostNewestSegmentIsMissing(t *testing.T) {
 	inStillTime(t, func(t *testing.T) {
 		fsys := voter(t)
-		l := open(t, fsys)
+		l := must(wal.Open(dir, &wal.Options{FS: fsys, SegmentSize: 8 << 10, KeepReady: true}))
 		appendAll(t, l, "seven")
 		require.NoError(t, l.Close())
+		require.Contains(t, must(fsys.List(dir)), segment.Name(4))
 		remove(t, fsys, path(3))
 		answers(t, fsys, "recover log out", exitCorrupt, "missing: the records from LSN 7 on")
 		require.Contains(t, obey(t, fsys, dir), "vote")
