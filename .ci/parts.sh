@@ -46,7 +46,6 @@ part wine 'the log and walctl for Windows' 'bash .ci/wine ./wal/... ./segment ./
 part processors 'the format and recovery on arm64, 386 and s390x, which continue the logs of each other' on_other_processors 'index segment recovery fuzz :!fuzz/mutants' "$log cmd"
 part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter .ci/seaweedfs' "$log cmd service"
 part collector "the OpenTelemetry collector's own tests on adapter/otel, and 20 kills of a real collector" with_collector 'adapter/otel bench/engines/otel bench/engines/go.mod' "$log adapter/compress"
-part backlog 'the start of wal/queue and of adapter/otel after a kill, with 1 GiB and 10 GiB' large_backlogs 'bench/engines/otel bench/engines/go.mod' "$log adapter/otel"
 part service 'the server at scale ci, with Chromium and real write errors' service_at_ci 'service docs/cluster' "$below_service"
 part simulation 'the cluster with 1,000 seeds, and 3,000 with transactions' simulations service/cluster "$below_service service"
 part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"
@@ -95,6 +94,7 @@ for target in OpenDir:13m Rescue:13m RecoverStructured:13m OpScript:13m StreamOp
 done
 long_part ppc64 'the format and recovery on a second big-endian processor' 'on_other_processors ppc64' 'index segment recovery fuzz :!fuzz/mutants' "$log cmd"
 long_part repeats 'each quick concurrent test of the core, 1,000 times with 1, 2 and 8 processors' 'env TMPDIR=/dev/shm bash .ci/repeat' "$root .ci/repeat"
+long_part backlog 'the start of wal/queue and of adapter/otel after a kill, with 1 GiB and 10 GiB' large_backlogs 'bench/engines/otel bench/engines/go.mod' "$log adapter/otel"
 long_part soak 'two hours of load, with kills and full disks' 'go run ./fuzz/soak -for 2h' 'fuzz/soak fuzz/kill' "$log"
 for n in 0 1 2 3 4 5 6 7 8 9; do
 	long_part seeds-$((n + 1)) '10,000 seeds of the cluster' \

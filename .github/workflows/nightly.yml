@@ -12,7 +12,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360 # the most that GitHub allows
     steps:
-      # GitHub promises 14 GB. The part backlog writes 10 GiB, beside another part and all caches.
+      # GitHub promises 14 GB, which two parts and all caches can fill.
       - name: Free disk space
         run: |
           sudo rm -rf /usr/local/lib/android /usr/local/.ghcup /usr/share/dotnet /usr/share/swift
