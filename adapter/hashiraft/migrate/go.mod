@@ -6,7 +6,8 @@ require (
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
 	github.com/hashicorp/raft-wal v0.4.2
-	github.com/tidemark/tidemark/adapter/hashiraft v0.0.0-20270104104751-a079d499f17d
+	github.com/tidemark/tidemark v0.0.0-20270104133932-1421a72b7e9c
+	github.com/tidemark/tidemark/adapter/hashiraft v0.0.0-20270104133932-1421a72b7e9c
 	github.com/stretchr/testify v1.12.1
 	go.etcd.io/bbolt v1.4.3
 )
@@ -27,7 +28,6 @@ require (
 	github.com/hashicorp/golang-lru v0.5.4 // indirect
 	github.com/mattn/go-colorable v0.1.12 // indirect
 	github.com/mattn/go-isatty v0.0.14 // indirect
-	github.com/tidemark/tidemark v0.0.0-20270104104751-a079d499f17d // indirect
 	github.com/segmentio/fasthash v1.0.3 // indirect
 	go.yaml.in/yaml/v3 v3.0.5 // indirect
 	golang.org/x/exp v0.0.0-20220827204233-334a2380cb91 // indirect
