@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -56,8 +55,12 @@ func syncCopied(fsys FS, path string) error {
 		return err
 	}
 	defer file.Close() // nothing was written to it
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
 	if err := file.Sync(); err != nil {
-		file.Forget(0, math.MaxInt64) // the next sync may succeed and write nothing, so let reads show what the disk has
+		file.Forget(0, info.Size) // the next sync may succeed and write nothing, so let reads show what the disk has
 		return fmt.Errorf("the restored log is not durable. If it is a copy, move it away and restore it again: %w", err)
 	}
 	return nil

@@ -21,7 +21,7 @@ func TestErrorsHaveTheTextsOfTheDocuments(t *testing.T) {
 	for name, err := range map[string]error{
 		"ErrUnknownOutcome": wal.ErrUnknownOutcome, "ErrFailed": wal.ErrFailed, "ErrNoSpace": wal.ErrNoSpace, "ErrNotReady": wal.ErrNotReady,
 		"ErrLocked": wal.ErrLocked, "ErrTooLarge": wal.ErrTooLarge, "ErrTruncated": wal.ErrTruncated, "ErrConflict": wal.ErrConflict,
-		"ErrKey": wal.ErrKey, "ErrCodec": wal.ErrCodec, "ErrNeedsJournal": wal.ErrNeedsJournal,
+		"ErrKey": wal.ErrKey, "ErrCodec": wal.ErrCodec, "ErrNeedsJournal": wal.ErrNeedsJournal, "ErrRestored": wal.ErrRestored,
 	} {
 		errs[name] = err.Error()
 	}

@@ -37,6 +37,7 @@ var owners = []owner{
 	{row: "queue", name: "outbox", log: dataDir, open: openQueue},
 	{row: "etcdraft", name: "node", log: dataDir, open: openEtcd, votes: true, consent: acceptRestored},
 	{row: "hashiraft", name: "node", log: dataDir, open: openHashi, votes: true, consent: acceptRestored},
+	{row: "hashiraft", name: "encrypted", log: dataDir, open: openHashi, votes: true, consent: acceptRestored, encrypted: true},
 	{row: "pebblewal", name: "db", log: dataDir + "/log", open: openPebble, consent: "LogIsLost"},
 	{row: "tidwall", name: "log", log: dataDir, open: openTidwall, consent: "AllowEmpty"},
 	{row: "otel", name: "exporter", log: dataDir + "/exporter*", open: openCollector},
