@@ -13,7 +13,7 @@ import (
 
 // This file is about a node that starts from a copy.
 
-// warnOfCopy tells the operator if log was a backup until now. A program without a logger must not miss that.
+// warnOfCopy tells the operator if Open has found log to be a copy. A program without a logger must not miss that.
 func warnOfCopy(log *wal.Log, logger *slog.Logger) {
 	if r := log.Recovery(); r.Copy {
 		cmp.Or(logger, slog.Default()).Warn("etcdraft: the node starts from a backup or a repaired log, and may have lost votes and entries. "+

@@ -105,7 +105,7 @@ func Open(dir string, snapshots raft.SnapshotStore, opts *Options) (_ *Store, er
 	return s, nil
 }
 
-// warnOfCopy tells the operator if log was a backup until now. A program without a logger must not miss that.
+// warnOfCopy tells the operator if Open has found log to be a copy. A program without a logger must not miss that.
 func warnOfCopy(log *wal.Log, logger *slog.Logger, attrs ...slog.Attr) {
 	if r := log.Recovery(); r.Copy {
 		cmp.Or(logger, slog.Default()).LogAttrs(context.Background(), slog.LevelWarn,

@@ -86,3 +86,20 @@ func TestEncryptedLogOfAnAdapterIsKnownWithoutKeys(t *testing.T) {
 		}
 	}
 }
+
+// Without keys, an encrypted log of a program looks like that of an adapter of 227d60c6.
+func TestAdviceForAHiddenOwnerAsksForKeys(t *testing.T) {
+	file := keyFile(t, 1)
+	fsys := logOfKind(t, kind.Plain, must(wal.NewCodec(wal.CodecOptions{Keys: wal.KeyFile(file)})))
+	write(t, fsys, path(3), read(t, fsys, path(3))[:4500])
+	out := walctl(fsys, "", "repair", dir).out
+	require.Contains(t, out, "pass -keys")
+	require.NotRegexp(t, printedLoss, out)
+	require.Regexp(t, printedLoss, walctl(fsys, "", "repair", "-keys", file, dir).out)
+}
+
+func TestTruncationOfAllEntriesNamesTheOptionThatTidwallNeeds(t *testing.T) {
+	fsys := logOfKind(t, kind.Of([]byte(metaOf["tidwall"])), nil)
+	require.NotContains(t, walctl(fsys, "", "truncate", "-before", "6", dir).out, "AllowEmpty")
+	answers(t, fsys, "truncate -before 7 log", exitSound, "AllowEmpty")
+}

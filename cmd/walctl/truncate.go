@@ -66,7 +66,11 @@ func (l truncatedLine) String() string {
 		}
 		s += "\n"
 	}
-	return s + fmt.Sprintf("left: %s\n", words.Span(l.First, l.Last))
+	s += fmt.Sprintf("left: %s\n", words.Span(l.First, l.Last))
+	if l.Consent != "" {
+		s += l.Consent + "\n"
+	}
+	return s
 }
 
 var rotateCommand = command{

@@ -78,13 +78,20 @@ func (l Log) Kind(ctx context.Context, plan *recovery.Plan) *kind.Kind {
 }
 
 // TellingMeta returns the part of a stored meta that tells its kind. Adapters up to 227d60c6 encrypt all of it.
+// Without the key to such a meta, the result is nil.
 func (l Log) TellingMeta(meta recovery.Piece) []byte {
 	visible := codec.Visible(meta.Codec, meta.Data)
-	if len(visible) > 0 || meta.Codec == 0 || l.Keys == nil {
+	if len(visible) > 0 || meta.Codec == 0 {
 		return visible
 	}
-	plain, _ := l.Keys.Codec().DecodePiece(meta) // without the key, it is the meta of a plain log
-	return plain
+	if l.Keys == nil {
+		return nil
+	}
+	plain, err := l.Keys.Codec().DecodePiece(meta)
+	if err != nil {
+		return nil
+	}
+	return append([]byte{}, plain...)
 }
 
 // OwnerFinding returns an error if the owner refuses the log or finds it damaged, although plan has no damage.

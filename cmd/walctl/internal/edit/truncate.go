@@ -27,6 +27,8 @@ type Truncated struct {
 	Last    segment.LSN   `json:"last" doc:"last LSN now; first less one if there is no record"`
 	Freed   int64         `json:"freed" doc:"bytes that the removed segments had"`
 	Done    bool          `json:"done" doc:"false with -n"`
+
+	Consent string `json:"-"` // what the owner of an emptied log needs; may be empty
 }
 
 // Truncate drops records durably, unless the owner of the log needs them.
@@ -35,7 +37,8 @@ func Truncate(ctx context.Context, dir logdir.Dir, t Truncation) (Truncated, err
 	if err != nil {
 		return Truncated{}, err
 	}
-	if k := kindOf(ctx, content.Log{Dir: dir}); k.NoTruncate != "" {
+	k := kindOf(ctx, content.Log{Dir: dir})
+	if k.NoTruncate != "" {
 		return Truncated{}, fmt.Errorf("truncate: %s has %s: %s", dir.Path, k.Name, k.NoTruncate)
 	}
 	sizes := map[uint64]int64{}
@@ -47,6 +50,9 @@ func Truncate(ctx context.Context, dir logdir.Dir, t Truncation) (Truncated, err
 		return Truncated{}, dir.Explain(err)
 	}
 	result, err := t.apply(l, sizes)
+	if result.Last < result.First {
+		result.Consent = k.Consent
+	}
 	return result, errors.Join(err, l.Close())
 }
 

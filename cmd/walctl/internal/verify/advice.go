@@ -18,6 +18,7 @@ import (
 //
 // If only the owner knows whether that holds, the text names the condition. If the step changes the log itself, the
 // text then only describes it, and has no command to paste.
+//
 // The test in bench/engines/operator runs every printed command.
 
 // fromAdvice offers a repair from a copy. Only FRONT says which copy fits.
@@ -58,6 +59,9 @@ func (l Loss) remedies() (lines []string, lastResort string) {
 	switch {
 	case l.Kind.HasStreams: // and walctl lacks the keys to them
 		return append(lines, "To see what the streams have lost, pass -keys."), ""
+	case l.isOwnerHidden():
+		lines = append(lines, "The meta is encrypted, so nothing says whose log this is. To learn what its program can do, pass -keys.")
+		return lines, l.describeEnd("If that program uses no adapter")
 	case l.Kind.OnDamage == kind.Passes:
 		return append(lines, l.passingAdvice()...), ""
 	case l.isOwnerUnknown():
@@ -188,7 +192,7 @@ func (l Loss) NoRemedy(err error) string {
 	return fmt.Sprintf("No command can make %s of what is left: %s. %s.", l.Kind.Name, words.Plain(err), l.Kind.Restore)
 }
 
-// describeEnd names the flags that end the log at the damage, for an operator who knows that the condition holds.
+// describeEnd names the flags that end the log at the damage, under a condition that only the operator can check.
 func (l Loss) describeEnd(condition string) string {
 	if l.EndRefusal() != nil || l.AllReadable {
 		return ""

@@ -164,6 +164,9 @@ func (l Loss) isOwnerUnknown() bool {
 	return l.Kind == kind.Plain && !l.found.hasMeta() && !l.found.hasHead
 }
 
+// isOwnerHidden reports whether only a key could tell an adapter's log from a plain one.
+func (l Loss) isOwnerHidden() bool { return l.found.meta.Codec != 0 && l.newestMeta() == nil }
+
 // newestMeta returns the part of the newest readable meta that tells its kind.
 func (l Loss) newestMeta() []byte { return l.log.TellingMeta(l.found.meta) }
 
