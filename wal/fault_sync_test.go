@@ -153,10 +153,16 @@ func TestFrontIsDurableBeforeItIsBelieved(t *testing.T) {
 		require.Equal(t, 1, faulty.Hits())
 		require.Error(t, l.Close())
 
+		fsys, early := moment(disk, onFile(vfs.WriteAt, frontFile)) // Open writes FRONT again in the end
+		l.opts.FS = fsys
 		first := l.openAgain().FirstLSN()
 		state := disk.State()
 		l.dies(disk)
 		l.each(state, func(k *testLog) { k.is(first, 9) })
+		require.NotEmpty(t, early.states)
+		for _, state := range early.states {
+			l.each(state, func(k *testLog) { k.is(k.FirstLSN(), 9) })
+		}
 	})
 }
 
