@@ -35,7 +35,6 @@ part lint 'go vet for five platforms, and staticcheck for the tools and the othe
 part log 'the log and walctl at scale ci, with Chromium and real write errors' log_at_ci "$log cmd bench" fuzz/oracle
 part crashes 'crashes, damage and kills at scale ci' crashes_at_ci "$root"
 part model 'the log against its model, and linearizable histories' 'go test -C fuzz/model . -scale ci -timeout 30m' fuzz/model "$log fuzz/oracle"
-part engines "Pebble and goleveldb in waltest's crash test" 'go test -C bench/engines ./crashtest -scale ci -v -timeout 30m' 'bench/engines/crashtest bench/engines/go.mod' "$log"
 part operator "each remedy that walctl prints, after each damage to each kind of log" 'go test -C bench/engines ./operator -scale ci -v -timeout 30m' 'bench/engines/operator bench/engines/go.mod' "$log cmd adapter fuzz/refdecoder"
 part machines '20,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine' 'cmd fuzz/combined fuzz/oracle' "$log"
 part queues '20,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue' 'cmd fuzz/combined fuzz/oracle' "$log"
@@ -49,7 +48,7 @@ part collector "the OpenTelemetry collector's own tests on adapter/otel, and 20 
 part service 'the server at scale ci, with Chromium and real write errors' service_at_ci 'service docs/cluster' "$below_service"
 part simulation 'the cluster with 1,000 seeds, and 3,000 with transactions' simulations service/cluster "$below_service service"
 part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"
-part rig 'each row of the fault rig, at a tenth of its size' 'rig 0.1 2797597 227d60c6' service/faults "$below_service service"
+part rig 'each row of the fault rig, at a tenth of its size' 'rig 0.1 227d60c6' service/faults "$below_service service"
 part deploy 'the unit, the chart and the Compose file as processes, and updates on the API server of Kubernetes' deployments service/deploy "$below_service service"
 part tagging 'a release in a scratch clone, with its packages' 'bash .ci/try-release' '.ci .goreleaser.yaml *go.mod *go.sum *go.work'
 part race-log 'the race detector for the core' 'race .' "$root"
@@ -95,6 +94,7 @@ done
 long_part ppc64 'the format and recovery on a second big-endian processor' 'on_other_processors ppc64' 'index segment recovery fuzz :!fuzz/mutants' "$log cmd"
 long_part repeats 'each quick concurrent test of the core, 1,000 times with 1, 2 and 8 processors' 'env TMPDIR=/dev/shm bash .ci/repeat' "$root .ci/repeat"
 long_part backlog 'the start of wal/queue and of adapter/otel after a kill, with 1 GiB and 10 GiB' large_backlogs 'bench/engines/otel bench/engines/go.mod' "$log adapter/otel"
+long_part engines "Pebble and goleveldb in waltest's crash test" 'go test -C bench/engines ./crashtest -scale ci -v -timeout 30m' 'bench/engines/crashtest bench/engines/go.mod' "$log"
 long_part soak 'two hours of load, with kills and full disks' 'go run ./fuzz/soak -for 2h' 'fuzz/soak fuzz/kill' "$log"
 for n in 0 1 2 3 4 5 6 7 8 9; do
 	long_part seeds-$((n + 1)) '10,000 seeds of the cluster' \
