@@ -3,6 +3,8 @@ package segment
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 )
 
 // LSN is the number of a record: that of the record before it plus one. No record has LSN 0.
@@ -12,6 +14,8 @@ type LSN uint64
 var (
 	// ErrCorrupt means that bytes of the log do not verify. Every [CorruptError] is one.
 	ErrCorrupt = errors.New("log is corrupt")
+	// ErrUnreadable means that the disk does not return bytes of the log. Every [UnreadableError] is one.
+	ErrUnreadable = errors.New("the disk cannot read a part of the log")
 	// ErrVersion means that a newer version has written a file, or used a feature that this one
 	// does not know. The file is not damaged.
 	ErrVersion = errors.New("unknown version of the format")
@@ -51,6 +55,40 @@ func (e *CorruptError) Error() string {
 
 // Is makes every CorruptError an [ErrCorrupt].
 func (e *CorruptError) Is(target error) bool { return target == ErrCorrupt }
+
+// UnreadableError says that a read has failed with an I/O error, and where. It is no [ErrCorrupt], since
+// the disk may return the bytes later.
+type UnreadableError struct {
+	Path   string // the file
+	Offset int64  // of the first byte that cannot be read
+	Err    error  // of the file system
+
+	// The records from LSN up to, and without, Next cannot be read. A reader can go on at Next. Reads of a
+	// wal.Log set both. 0: unknown.
+	LSN, Next LSN
+}
+
+// Error returns path, offset, LSNs and cause, and names the repair.
+func (e *UnreadableError) Error() string {
+	s := fmt.Sprintf("segment: %s: at %d: the disk cannot read it", e.Path, e.Offset)
+	switch {
+	case e.LSN != 0 && e.Next > e.LSN+1:
+		s += fmt.Sprintf(" (LSNs %d to %d)", e.LSN, e.Next-1)
+	case e.LSN != 0:
+		s += fmt.Sprintf(" (LSN %d)", e.LSN)
+	}
+	cause := e.Err
+	if named, ok := cause.(*fs.PathError); ok {
+		cause = named.Err
+	}
+	return fmt.Sprintf("%s: %v: if that lasts, stop the program and run walctl repair %s", s, cause, filepath.Dir(e.Path))
+}
+
+// Is makes every UnreadableError an [ErrUnreadable].
+func (e *UnreadableError) Is(target error) bool { return target == ErrUnreadable }
+
+// Unwrap returns the error of the file system.
+func (e *UnreadableError) Unwrap() error { return e.Err }
 
 // VersionError says which file is of a newer version, and which part of it is unknown. Use a newer
 // version of this module to read the file.

@@ -19,6 +19,10 @@ var (
 	// ErrCorrupt: durable data is damaged. The error is also a [CorruptError], which says where.
 	ErrCorrupt = segment.ErrCorrupt
 
+	// ErrUnreadable: the disk returns an I/O error for bytes that the call needs. The error is also an
+	// [UnreadableError], which says where. The log has given nothing up, and a later call may succeed.
+	ErrUnreadable = segment.ErrUnreadable
+
 	// ErrVersion: a newer version of Tidemark has written a file. The file is not damaged. Use
 	// that version.
 	ErrVersion = segment.ErrVersion
@@ -129,3 +133,6 @@ func publicly(err error) error {
 
 // CorruptError says which durable data is damaged: the path, the offset, the LSN and the reason.
 type CorruptError = segment.CorruptError
+
+// UnreadableError says which bytes the disk cannot read: the path, the offset and the LSNs.
+type UnreadableError = segment.UnreadableError

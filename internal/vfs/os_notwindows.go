@@ -13,6 +13,9 @@ import (
 // full has the errors for which IsFull is true, except for ENOSPC and EDQUOT.
 var full []error
 
+// unreadable has the errors for which IsUnreadable is true, except for EIO. A failed checksum of the file system gives EBADMSG.
+var unreadable = []error{syscall.EBADMSG}
+
 // errTooLarge is an error for which IsNoSpace is true.
 const errTooLarge = syscall.EFBIG
 

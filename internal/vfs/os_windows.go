@@ -17,6 +17,16 @@ var full = []error{
 	windows.ERROR_DISK_QUOTA_EXCEEDED,
 }
 
+// unreadable has the errors for which IsUnreadable is true, except for EIO.
+var unreadable = []error{
+	windows.ERROR_CRC,
+	windows.ERROR_DATA_CHECKSUM_ERROR,
+	windows.ERROR_DEVICE_HARDWARE_ERROR,
+	windows.ERROR_IO_DEVICE,
+	windows.ERROR_READ_FAULT,
+	windows.ERROR_SECTOR_NOT_FOUND,
+}
+
 // errTooLarge is an error for which IsNoSpace is true, beside EFBIG.
 const errTooLarge = windows.ERROR_FILE_TOO_LARGE
 
