@@ -70,6 +70,7 @@ type core struct {
 
 		awaitsHolds bool // no call has come since Open, so the machine drops no record of its own log
 
+		leftover     int64         // bytes of earlier runs that make a save due sooner: see leftover.go
 		saving       bool          // the goroutine that saves runs
 		demand       *job          // the calls of Save that no save has begun for
 		retry        *time.Timer   // not nil: a save has failed, and the next one waits for this

@@ -76,7 +76,7 @@ func OpenStore[S Store[R], R any](name string, store S, opts *Options) (*Machine
 			return s, p, err
 		}
 		root.Covered = first - 1 // only a flush proves that the store is durable
-		p, err = m.replay(store, progress{root: root, next: saved + 1, applied: saved})
+		p, err = m.replay(store, progress{root: root, loaded: saved, next: saved + 1, applied: saved})
 		return store, p, err
 	}
 	return m.open(name, opts)
@@ -160,6 +160,7 @@ func (m *Machine[S, R]) beginWriting() (err error) {
 	if err := m.Err(); err != nil {
 		return err
 	}
+	m.countLeftover()
 	m.disk.join(&m.core)
 	m.mu.Lock()
 	defer m.mu.Unlock()

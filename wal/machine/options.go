@@ -28,7 +28,8 @@ type Options struct {
 
 	// SaveAfter is the number of bytes of new records after which the machine saves. If the last snapshot is
 	// larger, it waits for that many. So snapshots cost about as many bytes as the records do. The default is
-	// 16 MiB, or 1 MiB in a set.
+	// 16 MiB, or 1 MiB in a set. The records of earlier runs count too, even if a Store has saved them by itself. In
+	// a log of its own, each of their segments counts as at least a hundredth of that size.
 	SaveAfter int64
 
 	// MaxUnsaved bounds the log if saves cannot keep up. While Stats.Unsaved is at least this many bytes, calls

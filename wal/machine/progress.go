@@ -8,6 +8,7 @@ import (
 // progress says how far a state is in its log.
 type progress struct {
 	root    machinefmt.Root // for a Store, Covered is as of its last save
+	loaded  wal.LSN         // that the Load of a Store has returned
 	next    wal.LSN         // the state has all records before this one
 	applied wal.LSN         // of the last record that is no chunk
 	unsaved int64           // bytes of the applied records that are not saved

@@ -74,7 +74,7 @@ func (m *core) isDue() bool {
 	if m.mu.demand != nil {
 		return true
 	}
-	return m.mu.unsaved+m.mu.wasted >= m.threshold() && m.mu.retry == nil && m.mu.failed == nil
+	return m.mu.unsaved+m.mu.wasted+m.mu.leftover >= m.threshold() && m.mu.retry == nil && m.mu.failed == nil
 }
 
 // saveIfDue begins a save in the background if one is due, and none runs. Requires mu.
@@ -151,6 +151,7 @@ func (m *core) save(how effort) error {
 	m.mu.root.Covered = before.next - 1
 	m.mu.unsaved -= before.unsaved
 	m.mu.wasted = 0
+	m.mu.leftover = 0
 	m.mu.shrunk = 0
 	m.mu.compact = how == thorough && m.mu.unsaved == 0
 	m.mu.Unlock()

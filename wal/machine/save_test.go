@@ -211,6 +211,62 @@ func TestShortRunsSaveToo(t *testing.T) {
 	})
 }
 
+func TestShortRunsLeaveFewFiles(t *testing.T) {
+	for name, c := range map[string]struct{ saveAfter, runs, files, saves int }{
+		"by default":        {0, 120, 105, 1},
+		"a small SaveAfter": {32 << 10, 40, 13, 4},
+	} {
+		onLog(t, name, func(t *testing.T, s *site) {
+			s.opts.SaveAfter = int64(c.saveAfter)
+			saves := 0
+			for range c.runs {
+				s.open()
+				s.do("a=1")
+				s.close()
+				saves += int(s.Stats().Saves)
+				names, err := s.disk.ReadDir("db")
+				require.NoError(t, err)
+				require.LessOrEqual(t, len(names), c.files)
+			}
+			require.Equal(t, c.saves, saves)
+		})
+	}
+}
+
+func TestHeldSegmentsMakeNoSaveDue(t *testing.T) {
+	onLog(t, "after a save", func(t *testing.T, s *site) {
+		s.opts.SaveAfter = 64 << 10
+		s.open()
+		s.holdAll()
+		for range 10 {
+			s.do(row(1, 30_000))
+		}
+		s.save()
+		s.open()
+		s.close()
+		require.Zero(t, s.Stats().Saves)
+	})
+}
+
+func TestLogOfAStoreThatSavesByItselfShrinks(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		s.opts.SaveAfter = 64 << 10
+		store := new(cursor)
+		saves := 0
+		for range 20 {
+			m, err := machine.OpenStore("db", store, s.mustOptions())
+			require.NoError(t, err)
+			store.saved, err = m.Do(t.Context(), make([]byte, 20_000))
+			require.NoError(t, err)
+			require.NoError(t, m.Close())
+			s.close()
+			saves += int(m.Stats().Saves)
+			require.LessOrEqual(t, store.saved-m.Stats().Saved, wal.LSN(4))
+		}
+		require.LessOrEqual(t, saves, 7)
+	})
+}
+
 // shards opens n machines in the set of s.
 func (s *site) shards(n int) (shards []*tableMachine) {
 	o, err := s.options()
