@@ -288,12 +288,12 @@ func (l *Log) Sync() error {
 	return l.line.Sync()
 }
 
-// Rotate ends the active segment and begins another. It returns once all earlier appends are
+// Rotate ends the newest segment and begins another. It returns once all earlier appends are
 // durable. The log seals the old segment in the background.
 //
-// Rotate begins no segment if the active one is empty. It also begins none if nothing was appended
-// since Open, because the first append then does. But it always begins one if the meta is encrypted
-// with an old key: see [Codec.Reload]. The errors are those of [Log.Append].
+// Rotate begins no segment if the newest one has no record, and has got no meta since Open. But it
+// always begins one if the meta is encrypted with an old key: see [Codec.Reload]. The errors are
+// those of [Log.Append].
 func (l *Log) Rotate() error {
 	if l.line == nil {
 		return ErrReadOnly

@@ -1,12 +1,15 @@
 package wal
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math"
 	"time"
 
 	"github.com/tidemark/tidemark/wal/internal/commit"
+	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
 // TruncateFront drops all records below first, and returns once that is durable. FirstLSN() is then
@@ -24,11 +27,11 @@ import (
 // The log deletes or reuses the files in the background. TruncateFront works on a full disk too,
 // and can free space there. Files that an archive still lacks stay until it has them: see package archive.
 // The log never reuses a file that has a hard link, and Close deletes the unused files. The newest
-// segment always stays. To get its space back too, call [Log.Rotate] first.
+// segment always stays. To get its space back too, call [Log.Reclaim] afterwards.
 //
 // If other programs fill the disk, the log deletes its unused files once they are more than twice as
 // large as a new segment may be. It looks at the free space for each new segment, at each truncation, and
-// after each MiB of appends. To make an idle log look, call TruncateFront(FirstLSN()).
+// after each MiB of appends. In an idle log, Reclaim deletes them.
 //
 // On APFS and ZFS, and after a btrfs snapshot, TruncateFront needs a new block, and may fail on a full disk.
 //
@@ -48,6 +51,30 @@ func (l *Log) TruncateFront(first LSN) error {
 		l.truncatedFront(first)
 	}
 	return err
+}
+
+// Reclaim gives back the space that no record needs, and drops no record. It writes nothing if there is no such space,
+// except what [Log.Sync] would. Call it after [Log.TruncateFront] if the log will be idle, or the disk is full:
+//   - It drops the segments before the first record, as far as no archive lacks them.
+//   - If the newest segment has no live record, a small one replaces it.
+//   - It deletes the files that the log keeps for later segments, except for a small next one.
+//
+// Reclaim returns once the files are deleted. It does not wait for a [Log.Checkpoint] or a read that still uses one. If ctx
+// ends first, Reclaim returns its error, and the deletion goes on. The next appends may be slower, until the segments have
+// grown again.
+//
+// Reclaim works just after Open, and on a full disk. Only the small segment needs space: 8 KiB and the size of the meta,
+// which it may take from Options.KeepFree. Without that space Reclaim frees the rest, and returns [ErrNoSpace]. The other
+// errors are those of [Log.Append]. No error loses a record.
+func (l *Log) Reclaim(ctx context.Context) error {
+	if l.refusal != nil {
+		return l.refusal
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	err := source.Of(l).Reclaim()
+	return cmp.Or(err, l.line.AwaitRemovals(ctx))
 }
 
 // errPassesDamage refuses a truncation at the back. Only the head of the next segment would say that the records are dropped.

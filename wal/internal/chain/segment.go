@@ -16,7 +16,7 @@ import (
 // Open, its file is opened when a reader first needs it.
 type Segment struct {
 	segment.File       // its ReaderAt is this Segment; LoadHead sets Header and First
-	size         int64 // of the file when LoadHead read it
+	size         int64 // of the file when its head was read or written
 
 	lost *segment.CorruptError // set with Header: why nothing in the file verifies; nil: something may
 
@@ -93,6 +93,7 @@ func (c *Chain) Writing(w *segment.Writer) *Segment {
 	s.Written = true
 	s.Header, s.First.Base = w.Header(), w.Base()
 	s.First.End, s.First.Chain = w.OpeningEnd()
+	s.size = w.Reserved()
 	s.index.Store(w.Index())
 	s.loaded.Store(true)
 	s.file = w.File()
@@ -113,12 +114,16 @@ func (s *Segment) found(scan *recovery.Scan) {
 	defer s.mu.Unlock()
 	if !s.loaded.Load() {
 		s.Header, s.First = scan.Header, scan.First
+		s.size = scan.Size
 		s.lost = scan.Lost
 		s.loaded.Store(true)
 	}
 	s.index.Store(scan.Index)
 	s.End.Store(scan.Pin().Length)
 }
+
+// Room returns about how many bytes the file of the newest segment has after its opening group, used or not.
+func (s *Segment) Room() int64 { return max(s.size, s.End.Load()) - s.First.End }
 
 // ReadAt reads the file, as an [io.ReaderAt] does. It opens the file if necessary.
 func (s *Segment) ReadAt(p []byte, off int64) (int, error) {

@@ -31,6 +31,3 @@ func (l *Line) Image() (img segment.Front, err error) {
 func (l *Line) Flush() error {
 	return l.leadAndSync(func(*tail.Tail, *tail.Request) error { return nil })
 }
-
-// Sweep drops the segments that only a [chain.Keep] has needed, and no longer does.
-func (l *Line) Sweep() error { return l.leadAndSync((*tail.Tail).Sweep) }

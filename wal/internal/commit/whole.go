@@ -52,26 +52,24 @@ func syncOf(err error) error {
 	return fmt.Errorf("%w: %w", tail.ErrUnknownOutcome, err)
 }
 
-// Rotate ends the active segment and begins another. It returns once all earlier appends are
-// durable. If the active segment has neither records nor metas, Rotate begins no other. The same
-// holds for a segment of an earlier run, since the next append ends it in any case. After
-// ErrNoSpace or ErrNotReady the segment goes on.
+// Rotate ends the newest segment and begins another, unless the newest is empty: see [tail.Tail.Used]. It returns once
+// all earlier appends are durable. After ErrNoSpace or ErrNotReady the segment goes on.
 func (l *Line) Rotate() error {
 	if !l.Relaxed {
-		return l.leadAndSync(func(t *tail.Tail, _ *tail.Request) error { return t.Rotate(t.Active()) })
+		return l.leadAndSync(func(t *tail.Tail, _ *tail.Request) error { return t.Rotate(t.Used()) })
 	}
-	var active uint64
+	var used uint64
 	err := l.lead(func(t *tail.Tail) error {
-		active = t.Active()
+		used = t.Used()
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	if active != 0 {
+	if used != 0 {
 		l.supply.MakeNow() // without the lead, so that appends go on
 	}
-	return l.leadAndSync(func(t *tail.Tail, _ *tail.Request) error { return t.Rotate(active) })
+	return l.leadAndSync(func(t *tail.Tail, _ *tail.Request) error { return t.Rotate(used) })
 }
 
 // RotateSmall is Rotate for a log that has fallen idle, and ends an empty segment too. The new one is

@@ -1,6 +1,7 @@
 package supply
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"time"
@@ -83,6 +84,32 @@ func (s *Supply) Await() {
 	for (s.mu.running || s.mu.stillRead > 0) && !s.mu.ending {
 		s.idle.Wait()
 	}
+}
+
+// AwaitRemovals waits for the removals that are queued now, unless Keep holds them up. If ctx ends first, it returns its error.
+func (s *Supply) AwaitRemovals(ctx context.Context) error {
+	defer context.AfterFunc(ctx, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.idle.Broadcast()
+	})()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	done := false
+	if s.mu.running {
+		s.mu.removals = append(s.mu.removals, func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			done = true
+		})
+	}
+	for s.mu.running && !done {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		s.idle.Wait()
+	}
+	return nil
 }
 
 // Alone deletes the files that are kept for reuse, and waits until no job runs and no segment is

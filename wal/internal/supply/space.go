@@ -109,17 +109,35 @@ func (s *Supply) Review() {
 	}
 }
 
-// StartSmall deletes the unused files, and lets the segments grow from the first size again. It does
-// not wait for the removals, which may be thousands. Only the leader may call it.
+// StartSmall is Shrink, and deletes the segment that is ready too. Only the leader may call it.
 func (s *Supply) StartSmall() {
-	ready := s.awaitReady()
+	s.Shrink()
+	if ready := s.awaitReady(); ready != nil {
+		s.giveUp(ready)
+	}
+}
+
+// Shrink deletes the files that are kept for reuse, and lets the segments grow from the first size again. Only the leader
+// may call it.
+func (s *Supply) Shrink() {
+	s.awaitReady() // it would set the size
 	s.mu.Lock()
 	s.mu.size = 0
 	s.mu.Unlock()
 	s.FreeSpares()
-	if ready != nil {
+}
+
+// IsLarge reports whether a file of size bytes is worth replacing by one of the first size.
+func (s *Supply) IsLarge(size int64) bool { return size >= growth*s.first }
+
+// DeleteUnused deletes the segment that is ready if it is large, and the files that are kept for reuse. The removals that are
+// queued keep none either. DeleteUnused does not wait for them: they may be thousands. Only the leader may call it.
+func (s *Supply) DeleteUnused() {
+	if ready := s.awaitReady(); ready != nil && s.IsLarge(ready.Reserved()) {
 		s.giveUp(ready)
 	}
+	s.FreeSpares()
+	s.Remove(func() { s.FreeSpares() }) // the removal that runs may keep its file
 }
 
 // awaitReady waits until no segment is being made. It returns the one that is ready, or nil.

@@ -149,20 +149,19 @@ func (t *Tail) abandon(w *segment.Writer, err error) error {
 	return &supply.NotReadyError{Err: err}
 }
 
-// Active returns the id of the active segment. It returns 0 if there is none, or if the segment has
-// neither records nor metas.
-func (t *Tail) Active() uint64 {
-	if t.active == nil || t.active.Empty() {
-		return 0
+// Used returns the id of the newest segment if it has records, or if it is active and has got a meta. Otherwise it returns 0.
+func (t *Tail) Used() uint64 {
+	if len(t.next.Segments) > 0 && (t.newestHasRecords() || t.active != nil && !t.active.Empty()) {
+		return t.newest().ID
 	}
-	return t.active.Header().ID
+	return 0
 }
 
-// Rotate begins a new segment if the one with the given id is still active, or if the meta lacks the
-// newest key. id is a result of Active. After ErrNoSpace or ErrNotReady the log goes on without a new
+// Rotate begins a new segment if the one with the given id is still the newest, or if the meta lacks the
+// newest key. id is a result of Used. After ErrNoSpace or ErrNotReady the log goes on without a new
 // segment.
 func (t *Tail) Rotate(id uint64) error {
-	if !t.rekey() && (id == 0 || t.Active() != id) {
+	if !t.rekey() && (id == 0 || t.Used() != id) {
 		return nil
 	}
 	return t.beginNext()

@@ -1,0 +1,149 @@
+package wal
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
+)
+
+// eachRun calls f with a log of 3 MB and a meta: as it was written, after Close and Open, and after a kill.
+func eachRun(t *testing.T, opts Options, f func(t *testing.T, l *testLog)) {
+	runs := map[string]func(*testLog) *testLog{"same": func(l *testLog) *testLog { return l }, "closed": (*testLog).reopen, "killed": (*testLog).killed}
+	for name, next := range runs {
+		for mode, change := range map[string]func(*Options){
+			"plain":   func(*Options) {},
+			"ready":   func(o *Options) { o.KeepReady = true },
+			"relaxed": func(o *Options) { o.Sync = SyncNone },
+		} {
+			t.Run(name+"/"+mode, func(t *testing.T) {
+				o := opts
+				o.SegmentSize = 8 << 20
+				change(&o)
+				bubble(t, o, func(t *testing.T, l *testLog) {
+					l.setMeta("meta")
+					for range 30 {
+						l.append(strings.Repeat("r", 100<<10))
+					}
+					require.NoError(t, l.Sync())
+					l.settle()
+					f(t, next(l))
+				})
+			})
+		}
+	}
+}
+
+func (l *testLog) reclaim() {
+	l.t.Helper()
+	require.NoError(l.t, l.Reclaim(context.Background()))
+}
+
+// takesAtMost checks the sizes of the log's files.
+func (l *testLog) takesAtMost(bytes int) {
+	l.t.Helper()
+	sum := 0
+	for _, content := range l.files() {
+		sum += len(content)
+	}
+	require.LessOrEqual(l.t, sum, bytes, "%v", list(l.t, l.fs, l.dir))
+}
+
+// emptied is the size of a log with FRONT, a small segment, and a small one that is ready.
+const emptied = 300 << 10
+
+func TestReclaimFreesAnEmptiedLog(t *testing.T) {
+	eachRun(t, Options{}, func(t *testing.T, l *testLog) {
+		l.truncateFront(31)
+		l.reclaim()
+		l.takesAtMost(emptied)
+		l = l.is(31, 30).append("next").reopen().has("next")
+		require.Equal(t, "meta", string(l.Meta()))
+	})
+}
+
+func TestRotateAndTruncateFrontFreeTheNewestSegment(t *testing.T) {
+	eachRun(t, Options{}, func(t *testing.T, l *testLog) {
+		require.NoError(t, l.Rotate())
+		l.truncateFront(31)
+		l.close()
+		l.takesAtMost(emptied)
+	})
+}
+
+func TestReclaimKeepsHeldRecords(t *testing.T) {
+	eachRun(t, Options{}, func(t *testing.T, l *testLog) {
+		l.hold("sender", 30)
+		l.truncateFront(31)
+		l.reclaim()
+		require.Len(t, l.reopen().is(30, 30).read(30), 100<<10)
+	})
+}
+
+func TestReclaimKeepsWhatAnArchiveLacks(t *testing.T) {
+	eachRun(t, Options{}, func(t *testing.T, l *testLog) {
+		oldest, keep := l.Segments()[0].ID, l.chain.Keeps.Add(0)
+		l.truncateFront(31)
+		l.reclaim()
+		require.Equal(t, oldest, l.Segments()[0].ID)
+		l.chain.Keeps.Remove(keep)
+		l.reclaim()
+		l.takesAtMost(emptied)
+	})
+}
+
+func TestReclaimWorksBelowKeepFree(t *testing.T) {
+	eachRun(t, Options{KeepFree: 1 << 20}, func(t *testing.T, l *testLog) {
+		l.spaceLeft(16 << 10)
+		l.truncateFront(31)
+		l.reclaim()
+		l.takesAtMost(emptied)
+		l.append("fits again")
+	})
+}
+
+func TestReclaimWritesNothingIfThereIsNoSpaceToGain(t *testing.T) {
+	for _, ready := range []bool{false, true} {
+		var changes []vfs.Call
+		fsys := intercept(memfs.NewMem(), func(c vfs.Call) error {
+			if on(vfs.WriteAt, vfs.Sync, vfs.Create, vfs.Remove, vfs.Rename)(c) {
+				changes = append(changes, c)
+			}
+			return nil
+		})
+		bubble(t, Options{FS: fsys, KeepReady: ready}, func(t *testing.T, l *testLog) {
+			idle := func() {
+				t.Helper()
+				l.settleFront()
+				changes = nil
+				l.reclaim()
+				require.Empty(t, changes)
+			}
+			idle()
+			l = l.append("one").reopen()
+			idle()
+			l.truncateFront(2)
+			l.reclaim()
+			idle()
+			l = l.reopen()
+			idle()
+		})
+	}
+}
+
+func TestReclaimRefuses(t *testing.T) {
+	l := open(t, Options{FS: memfs.NewMem()}).append("one")
+	l.truncateFront(2)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	require.ErrorIs(t, l.Reclaim(ended), context.Canceled)
+	require.ErrorIs(t, l.view().Reclaim(t.Context()), ErrReadOnly)
+	require.ErrorIs(t, l.lender(ErrOwned).Reclaim(t.Context()), ErrOwned)
+	require.Len(t, l.Segments(), 1)
+	l.close()
+	require.ErrorIs(t, l.Reclaim(t.Context()), ErrClosed)
+}
