@@ -73,7 +73,7 @@ func (l *Log) Reclaim(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	err := source.Of(l).Reclaim()
+	err := source.Of(l).Reclaim(0)
 	return cmp.Or(err, l.line.AwaitRemovals(ctx))
 }
 

@@ -124,7 +124,7 @@ func (q *Queue) fitsBudget(front ID, size int, acksEach int64) bool {
 	switch {
 	case int64(size) > segmentSize/saveCost: // each new segment would begin with a copy of it
 		return false
-	case front > q.log.LastLSN() || q.hasDeadSegment(front), acksEach >= int64(size)+q.opts.overhead(1):
+	case front > q.log.LastLSN() || q.inside.GainAt(front).Segments, acksEach >= int64(size)+q.opts.overhead(1):
 		return true
 	}
 	q.usage.Lock()

@@ -11,9 +11,9 @@ import (
 
 // This file gives space back. A truncation takes syncs, so the queue truncates only if that frees a segment.
 
-// The log never drops its newest segment. So an empty queue begins another, if the newest has at least so many bytes of items.
+// An empty queue lets the log replace its newest segment, if that frees at least so many bytes.
 const (
-	anyRotation   = 0       // on a full disk
+	anyRotation   = 1       // on a full disk
 	worthRotation = 1 << 20 // when the queue is idle, or closes
 	noRotation    = math.MaxInt64
 )
@@ -25,74 +25,28 @@ func (q *Queue) reclaim(rotation int64) error { return q.truncate(q.saving.front
 
 // truncate drops the segments before item front. Requires saving.
 func (q *Queue) truncate(front ID, rotation int64) error {
-	var err error
-	switch {
-	case q.hasDeadSegment(front), q.unheld(front) < front: // the log then reports the hold to walctl
-		err = q.log.TruncateFront(front)
-	case len(q.inside.Chain.Spent()) > 0: // an archive may have caught up
-		err = q.log.TruncateFront(q.log.FirstLSN())
+	gain := q.inside.GainAt(front)
+	emptied := gain.Newest >= rotation
+	if gain.Segments || gain.Released || gain.Held || emptied { // the log reports a hold to walctl
+		if err := q.log.TruncateFront(max(front, q.log.FirstLSN())); err != nil {
+			return err
+		}
 	}
-	if err != nil || !q.hasDeadTail(front, rotation) {
-		return err
+	if !emptied {
+		return nil
 	}
-	if err := q.rotate(rotation); err != nil {
-		return err
-	}
-	return q.log.TruncateFront(front)
-}
-
-// rotate begins a segment. Just after Open, only a write does that. Requires saving.
-func (q *Queue) rotate(rotation int64) error {
-	switch {
-	case q.log.Stats().Rotations == 0:
-		q.saving.logged = false
-		return q.writeLedger(onlyInLog)
-	case rotation == anyRotation: // a full disk may need the file that is ready
-		return q.log.Rotate()
-	}
-	return q.inside.Line.RotateSmall()
-}
-
-// unheld returns front, or the item of an earlier hold.
-func (q *Queue) unheld(front ID) ID {
-	if holds := q.log.Holds(); len(holds) > 0 {
-		return min(front, holds[0].LSN)
-	}
-	return front
-}
-
-// hasDeadSegment reports whether a truncation at front would drop a segment that the log still counts as its own.
-func (q *Queue) hasDeadSegment(front ID) bool {
-	at, err := q.inside.Chain.List().At(q.unheld(front))
-	return err == nil && at > len(q.inside.Chain.Spent())
-}
-
-// hasDeadTail reports whether the log has no item from front on, and its newest segment is worth a rotation. That needs items
-// of that size, or a file that has grown to twice that size.
-func (q *Queue) hasDeadTail(front ID, size int64) bool {
-	list := *q.inside.Chain.List()
-	if len(list) == 0 || front <= q.log.LastLSN() {
-		return false
-	}
-	newest := list[len(list)-1]
-	if newest.LoadHead() != nil {
-		return false
-	}
-	hasItems := newest.Base() < front && newest.End.Load() >= size
-	hasGrown := size != anyRotation && newest.Header.Size/2 >= max(size, q.opts.Log.FirstSegmentSize)
-	return hasItems || hasGrown
+	return q.inside.Reclaim(front)
 }
 
 // hasLeftovers reports whether space may come back without a further acknowledgement. Requires saving.
 func (q *Queue) hasLeftovers() bool {
-	front := q.saving.front
-	return len(q.inside.Chain.Spent()) > 0 || q.unheld(front) < front || q.hasDeadSegment(front) ||
-		q.hasDeadTail(front, worthRotation)
+	gain := q.inside.GainAt(q.saving.front)
+	return gain.Segments || gain.Held || gain.Kept || gain.Released || gain.Newest >= worthRotation
 }
 
 // keepFilesInLimit truncates for a Put near MaxBytes. The background alone would let fast producers outgrow that limit.
 func (q *Queue) keepFilesInLimit(ctx context.Context) {
-	if !q.hasDeadSegment(q.front()) || q.saving.lockContext(ctx) != nil {
+	if !q.inside.GainAt(q.front()).Segments || q.saving.lockContext(ctx) != nil {
 		return
 	}
 	defer q.saving.unlock()

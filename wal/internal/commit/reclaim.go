@@ -13,11 +13,11 @@ import (
 func (l *Line) Sweep() error { return l.leadAndSync((*tail.Tail).Sweep) }
 
 // Reclaim sweeps, and replaces a newest segment without live records by a small one. Then it begins to delete the unused
-// files: see [Line.AwaitRemovals]. No error loses a record.
-func (l *Line) Reclaim() error {
+// files: see [Line.AwaitRemovals]. The records before needed count as not live, but stay. No error loses a record.
+func (l *Line) Reclaim(needed LSN) error {
 	replaced, err := true, l.Sweep()                               // first, since a new segment may need that space
 	for round := 0; round < 2 && replaced && err == nil; round++ { // see Tail.ReplaceNewest
-		replaced, err = l.replaceNewest()
+		replaced, err = l.replaceNewest(needed)
 	}
 	return cmp.Or(err, l.lead(func(t *tail.Tail) error {
 		t.Supply().DeleteUnused()
@@ -26,9 +26,9 @@ func (l *Line) Reclaim() error {
 }
 
 // replaceNewest sweeps only once the new segment is durable.
-func (l *Line) replaceNewest() (replaced bool, err error) {
+func (l *Line) replaceNewest(needed LSN) (replaced bool, err error) {
 	err = l.leadAndSync(func(t *tail.Tail, _ *tail.Request) (err error) {
-		replaced, err = t.ReplaceNewest()
+		replaced, err = t.ReplaceNewest(needed)
 		return err
 	})
 	if err != nil || !replaced {

@@ -72,13 +72,6 @@ func (l *Line) Rotate() error {
 	return l.leadAndSync(func(t *tail.Tail, _ *tail.Request) error { return t.Rotate(used) })
 }
 
-// RotateSmall is Rotate for a log that has fallen idle, and ends an empty segment too. The new one is
-// as small as the first one after Open. A large segment that was not made ahead would lack its zeros,
-// and so slow down many syncs.
-func (l *Line) RotateSmall() error {
-	return l.leadAndSync(func(t *tail.Tail, _ *tail.Request) error { return t.RotateSmall() })
-}
-
 // Close makes all appends in the queue durable, marks the log as closed, and wakes all waiters.
 // Later appends return ErrClosed. If the log has failed, Close returns the failure. Otherwise it
 // returns the error of a lost append that no Wait or Sync has reported. It is called once.

@@ -21,10 +21,11 @@ func (s *Supply) Leave() (salt uint64) {
 		return 0
 	}
 	if w := s.awaitReady(); !s.mayLeave(w) {
-		s.StartSmall()
-		if w != nil { // with a gap in the ids, each Open would read two more heads
+		s.forgetSize()
+		if w != nil {
+			s.giveUp(w)
 			s.mu.Lock()
-			s.mu.nextID = w.Header().ID
+			s.mu.nextID = w.Header().ID // with a gap in the ids, each Open would read two more heads
 			s.mu.Unlock()
 		}
 		s.MakeNow()

@@ -109,22 +109,29 @@ func (s *Supply) Review() {
 	}
 }
 
-// StartSmall is Shrink, and deletes the segment that is ready too. Only the leader may call it.
+// StartSmall deletes the unused files, and lets the segments grow from the first size again. On a full disk the segment that
+// is ready stays, since another program may take its space. Only the leader may call StartSmall.
 func (s *Supply) StartSmall() {
-	s.Shrink()
-	if ready := s.awaitReady(); ready != nil {
-		s.giveUp(ready)
+	s.forgetSize()
+	s.measure()
+	if s.free.Load() >= s.first-s.space.KeepFree {
+		s.deleteLargeReady()
 	}
 }
 
-// Shrink deletes the files that are kept for reuse, and lets the segments grow from the first size again. Only the leader
-// may call it.
-func (s *Supply) Shrink() {
+// forgetSize deletes the files that are kept for reuse, so that the next segment to be made has the first size.
+func (s *Supply) forgetSize() {
 	s.awaitReady() // it would set the size
 	s.mu.Lock()
 	s.mu.size = 0
 	s.mu.Unlock()
 	s.FreeSpares()
+}
+
+func (s *Supply) deleteLargeReady() {
+	if ready := s.awaitReady(); ready != nil && s.IsLarge(ready.Reserved()) {
+		s.giveUp(ready)
+	}
 }
 
 // IsLarge reports whether a file of size bytes is worth replacing by one of the first size.
@@ -133,9 +140,7 @@ func (s *Supply) IsLarge(size int64) bool { return size >= growth*s.first }
 // DeleteUnused deletes the segment that is ready if it is large, and the files that are kept for reuse. The removals that are
 // queued keep none either. DeleteUnused does not wait for them: they may be thousands. Only the leader may call it.
 func (s *Supply) DeleteUnused() {
-	if ready := s.awaitReady(); ready != nil && s.IsLarge(ready.Reserved()) {
-		s.giveUp(ready)
-	}
+	s.deleteLargeReady()
 	s.FreeSpares()
 	s.Remove(func() { s.FreeSpares() }) // the removal that runs may keep its file
 }

@@ -167,13 +167,6 @@ func (t *Tail) Rotate(id uint64) error {
 	return t.beginNext()
 }
 
-// RotateSmall deletes the unused files, and begins a small segment. The errors are those of Rotate.
-func (t *Tail) RotateSmall() error {
-	t.supply.StartSmall()
-	t.rekey()
-	return t.beginNext()
-}
-
 // beginNext begins a segment without records, and shows it to readers. The errors are those of
 // Rotate.
 func (t *Tail) beginNext() error {
