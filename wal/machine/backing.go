@@ -25,6 +25,7 @@ type backing interface {
 	TruncateFront(first wal.LSN) error
 	TruncateBack(last wal.LSN) error
 	Rotate() error
+	Reclaim(ctx context.Context) error
 	Close() error
 
 	// append appends the records as one batch, and does not wait for the disk. The caller must do that at once.
@@ -183,6 +184,9 @@ func (s stream) TruncateBack(last wal.LSN) error {
 
 // Rotate does nothing, since the set moves live records out of old segments.
 func (stream) Rotate() error { return nil }
+
+// Reclaim does nothing, since the set drops its files by itself.
+func (stream) Reclaim(context.Context) error { return nil }
 
 // Close leaves the set open.
 func (stream) Close() error { return nil }

@@ -194,14 +194,11 @@ func (m *core) beginDropping() {
 	}
 }
 
-// dropReleased drops the records and files that a hold or an archive has kept, if these have ended since. A set drops its
-// files by itself. After an error the next relief tries again.
+// dropReleased drops the records and files that a hold or an archive has kept, if these have ended since. After an error the
+// next relief tries again.
 func (m *core) dropReleased() {
 	_ = m.dropCovered()
-	if m.opts.Set == nil && len(m.disk.reserve.log.Chain.Spent()) > 0 {
-		first, _ := m.log.Bounds()
-		_ = m.checked(m.log.TruncateFront(first))
-	}
+	_ = m.checked(m.log.Reclaim(context.Background()))
 }
 
 // dropSurplus drops the chunks of a failed save from the end of the log. Otherwise each attempt would take more space. Chunks
