@@ -46,8 +46,9 @@ func (s *Set) holder() string {
 func (s *Set) noteHeld() {
 	h := &s.keeper.held
 	h.freeSince = time.Time{}
-	switch {
-	case s.log.FirstLSN() >= h.cut && len(source.Of(s.log).Chain.Spent()) == 0:
+	first := s.log.FirstLSN()
+	switch gain := source.Of(s.log).GainAt(first); {
+	case first >= h.cut && !gain.Kept && !gain.Released:
 		h.lookEvery = 0
 	case s.log.Stats().NoSpace > 0: // since Open
 		h.lookEvery = lookWhenFull

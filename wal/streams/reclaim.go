@@ -40,9 +40,6 @@ func (s *Set) Reclaim(ctx context.Context) error {
 func (s *Set) Rewrite(ctx context.Context) error {
 	return s.onDemand(ctx, func(ctx context.Context) error {
 		end := s.log.LastLSN() + 1
-		if err := s.recap(ctx, s.keeper.root.Start, false); err != nil { // only an append ends the segment of an earlier run
-			return err
-		}
 		if err := s.log.Rotate(); err != nil {
 			return err
 		}
@@ -140,14 +137,14 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 // takes, so that space is there again for the next truncation.
 func (s *Set) relieve(ctx context.Context) error {
 	for rotated, end := false, s.log.LastLSN(); s.log.FirstLSN() <= end; {
-		c := s.takeCensus()
-		if first := s.log.FirstLSN(); c.keepsBelow(first) {
-			if err := s.log.TruncateFront(first); err != nil {
+		if source.Of(s.log).GainAt(s.log.FirstLSN()).Released {
+			if err := s.log.Reclaim(ctx); err != nil && !errors.Is(err, wal.ErrNoSpace) { // it has freed what it could
 				return err
 			}
-			if c = s.takeCensus(); c.keepsBelow(first) { // an archive lacks them, so a move would gain nothing
-				return nil
-			}
+		}
+		c := s.takeCensus()
+		if c.keepsBelow(s.log.FirstLSN()) { // an archive lacks them, so a move would gain nothing
+			return nil
 		}
 		budget := s.sizes.keepFree / 2
 		budget -= budget / s.sizes.segment * segment.HeaderSize // each new segment has one
