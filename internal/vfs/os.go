@@ -290,7 +290,7 @@ func (f *osFile) Allocate(size int64) error {
 	if fi.Size() >= size {
 		return nil
 	}
-	return f.allocate(fi.Size(), size)
+	return f.allocate(fi, size)
 }
 
 // control calls fn with the descriptor and wraps its error.

@@ -88,6 +88,12 @@ func (f *osFile) copiesOnWrite() bool {
 	return false
 }
 
+// mayShareBlocks reports whether a copy of a file may have the same blocks. An overlay may lie on XFS.
+func (f *osFile) mayShareBlocks() bool {
+	magic := f.system()
+	return magic == unix.XFS_SUPER_MAGIC || magic == unix.OVERLAYFS_SUPER_MAGIC || f.copiesOnWrite()
+}
+
 // Numbers that x/sys/unix lacks.
 const (
 	bcachefsMagic = 0xca451a4e
@@ -100,7 +106,7 @@ func (f *osFile) Spare(size int64) error {
 	switch {
 	case err != nil:
 		return err
-	case f.system() != unix.XFS_SUPER_MAGIC && !f.copiesOnWrite():
+	case !f.mayShareBlocks():
 		return errors.ErrUnsupported
 	case size == 0:
 		return f.File.Truncate(info.Size())
@@ -110,17 +116,22 @@ func (f *osFile) Spare(size int64) error {
 	})
 }
 
-// allocate also reserves space for holes below the old size.
-func (f *osFile) allocate(old, size int64) error {
+// allocate also reserves space for holes below the old size. Without holes it asks only for the new range, since XFS needs
+// free space for all of a range, even for the blocks that the file has.
+func (f *osFile) allocate(info fs.FileInfo, size int64) error {
 	if f.copiesOnWrite() {
 		return f.Truncate(size)
 	}
+	from := info.Size()
+	if isSparse(info) {
+		from = 0
+	}
 	err := f.control("allocate", func(fd uintptr) error {
-		return retry(func() error { return unix.Fallocate(int(fd), 0, 0, size) })
+		return retry(func() error { return unix.Fallocate(int(fd), 0, from, size-from) })
 	})
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) {
 		f.zeroed = true
-		return f.writeZeros(old, size)
+		return f.writeZeros(info.Size(), size)
 	}
 	return err
 }
@@ -267,7 +278,7 @@ func (f *osFile) born() (at uint64, lasts bool, err error) {
 	return f.birth.Load(), true, err
 }
 
-// system returns the magic number of the file system, or 0 if it is not known.
+// system returns the magic number of the file system, or 0 if it is not known. An overlay on btrfs counts as btrfs.
 func (f *osFile) system() uint32 {
 	if kind := f.kind.Load(); kind != 0 {
 		return uint32(kind)
@@ -279,6 +290,10 @@ func (f *osFile) system() uint32 {
 	if err != nil {
 		return 0
 	}
-	f.kind.Store(uint64(uint32(st.Type)))
-	return uint32(st.Type)
+	magic := uint32(st.Type)
+	if magic == unix.OVERLAYFS_SUPER_MAGIC && st.Files == 0 { // the counts are those of the upper layer, and btrfs has none of inodes
+		magic = unix.BTRFS_SUPER_MAGIC
+	}
+	f.kind.Store(uint64(magic))
+	return magic
 }

@@ -10,7 +10,7 @@ import (
 
 // allocate writes zeros. That reserves space only if the file system writes in place: not on APFS
 // and ZFS.
-func (f *osFile) allocate(old, size int64) error { return f.writeZeros(old, size) }
+func (f *osFile) allocate(info fs.FileInfo, size int64) error { return f.writeZeros(info.Size(), size) }
 
 // Zero does nothing, since allocate has written zeros.
 func (f *osFile) Zero(int64, int64) (bool, error) { return false, nil }
