@@ -93,8 +93,6 @@ func (q *Queue) hasReserve() bool { return q.saving.reserve.Size() >= q.reserveS
 
 // fillReserve takes the space of the files LEDGER and RESERVE, if the disk has it. Requires saving.
 func (q *Queue) fillReserve() {
-	_ = q.saving.file.prepare() // or the next save that needs it does
-	if !q.hasReserve() {
-		_ = q.saving.reserve.Resize(q.reserveSize()) // a later Put wakes the background for another try
-	}
+	_ = q.saving.file.prepare()                // or the next save that needs it does
+	_ = q.saving.reserve.Fill(q.reserveSize()) // a later Put wakes the background for another try
 }

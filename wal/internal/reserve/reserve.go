@@ -23,7 +23,7 @@ type File struct {
 	path     string
 	keepFree int64
 
-	renewed bool // this process has allocated the file. An older one may be a copy that has holes
+	renewed bool // this process has allocated the file. An older one may share its blocks with a copy
 	inPlace bool // the file system is known not to copy on write
 	size    atomic.Int64
 }
@@ -40,13 +40,30 @@ func New(log *source.Log, keepFree int64) *File {
 	if f, err := r.log.FS.Open(r.path, vfs.ReadOnly); err == nil {
 		defer f.Close()     // it has no data
 		info, _ := f.Stat() // without a size, the owner makes the file anew
-		r.size.Store(info.Size)
+		r.inPlace = f.InPlace()
+		if !info.Sparse { // a copy may have the size, and no blocks
+			r.size.Store(info.Size)
+		}
 	}
 	return r
 }
 
 // Size returns the bytes that the file holds.
 func (r *File) Size() int64 { return r.size.Load() }
+
+// Lacks reports whether the disk is known to have fewer bytes free.
+func (r *File) Lacks(bytes int64) bool {
+	space, err := vfs.SpaceOf(r.log.FS, r.log.Dir)
+	return err == nil && space.Free < bytes
+}
+
+// Fill makes the file hold that size. It keeps the file of an earlier process only if the disk has no room for a new one.
+func (r *File) Fill(size int64) error {
+	if r.size.Load() >= size && (r.renewed || r.Lacks(size+r.keepFree+appendRoom)) {
+		return nil
+	}
+	return r.Resize(size)
+}
 
 // Empty gives up the space. btrfs frees it only with its next commit, so Empty waits for that. Otherwise each write would
 // come too early, and the reserve would take the space back before the next one.
@@ -81,11 +98,19 @@ func (r *File) HoldAllBut(bytes, most int64) {
 	if space, err := vfs.SpaceOf(r.log.FS, r.log.Dir); err == nil {
 		size = r.size.Load() + space.Free - r.keepFree - appendRoom - bytes
 	}
-	_ = r.Resize(min(max(0, size), most)) // the next relief tries again
+	size = min(max(0, size), most)
+	if size < r.size.Load() && !r.inPlace {
+		size = cutBelow(size)
+	}
+	_ = r.Resize(size) // the next relief tries again
 }
 
-// Resize gives the file that size, if that leaves room for appends. Its errors are those of the file system.
+// Resize gives the file that size, if that leaves room for appends. If the file shrinks, it may keep the rest of a piece: see pieces.go.
+// The errors are those of the file system.
 func (r *File) Resize(size int64) error {
+	if had := r.size.Load(); r.renewed && size < had && !r.inPlace {
+		size = min(cutAbove(size), had)
+	}
 	if r.renewed && size == r.size.Load() {
 		return nil
 	}
@@ -128,15 +153,21 @@ func (r *File) grow(f vfs.File, size int64) error {
 	if space, err := vfs.SpaceOf(r.log.FS, r.log.Dir); err == nil && space.Free < want {
 		return fmt.Errorf("%s: the disk has %d bytes free, want %d: %w", r.path, space.Free, want, syscall.ENOSPC)
 	}
-	if err := extend(f, had, size); err != nil {
-		return errors.Join(err, f.Truncate(had))
+	for at := had; at < size; {
+		end := size
+		if !r.inPlace {
+			end = min(size, cutAbove(at+1))
+		}
+		if err := extend(f, at, end); err != nil {
+			return errors.Join(err, f.Truncate(had))
+		}
+		at = end
 	}
 	r.size.Store(size)
 	return nil
 }
 
-// extend gives f the blocks from had to size. Allocate alone would take none on btrfs. On XFS it would need free space for
-// the whole file.
+// extend gives f the blocks from had to size. Allocate alone would take none on btrfs.
 func extend(f vfs.File, had, size int64) error {
 	err := f.Spare(size - had)
 	if errors.Is(err, errors.ErrUnsupported) {
