@@ -12,7 +12,8 @@ const (
 	leastAhead = 4 << 10
 	mostAhead  = 16 << 20
 
-	// Calls of Shrink need no reserve up to so many bytes between two saves, plus a part of the snapshot's size.
+	// Between two saves, calls of Shrink may exceed the reserve and MaxUnsaved by so many bytes, plus a part of the
+	// snapshot's size.
 	shrinkBytes = 16 << 10
 	shrinkShare = 64
 )
@@ -32,16 +33,17 @@ func (m *core) admit(ctx context.Context, c *call) error {
 		}
 		m.beginDropping() // the first call has no credit, so it comes here
 		behind := m.opts.MaxUnsaved > 0 && m.backlog() >= m.opts.MaxUnsaved
+		stuck := behind && m.mu.retry != nil // maybe only a deletion lets the save succeed
 		switch {
-		case behind && m.mu.retry != nil:
+		case stuck && !m.mayExceed(c):
 			return fmt.Errorf("%w: %s has %d, and its last save has failed: %v", ErrBehind, m.name, m.backlog(), m.mu.saveErr)
 		case m.mu.pauses > 0:
 			err = m.awaitChange(ctx)
-		case behind && !m.disk.copying.Load():
+		case behind && !stuck && !m.disk.copying.Load():
 			m.saveIfDue()
 			err = m.awaitChange(ctx)
 		case m.isCovered(c):
-			if m.need(c.size) > m.mu.granted {
+			if stuck || m.need(c.size) > m.mu.granted {
 				m.mu.shrunk += c.size
 			}
 			m.mu.admitted += c.size
@@ -95,11 +97,11 @@ func (m *core) leave(c *call) {
 }
 
 // isCovered reports whether the reserve has room for a save after c. Requires mu.
-func (m *core) isCovered(c *call) bool {
-	if c.shrinks && m.mu.shrunk+c.size <= shrinkBytes+m.mu.root.Size/shrinkShare {
-		return true
-	}
-	return m.need(c.size) <= m.mu.granted
+func (m *core) isCovered(c *call) bool { return m.mayExceed(c) || m.need(c.size) <= m.mu.granted }
+
+// mayExceed reports whether c fits into the allowance of Shrink. Requires mu.
+func (m *core) mayExceed(c *call) bool {
+	return c.shrinks && m.mu.shrunk+c.size <= shrinkBytes+m.mu.root.Size/shrinkShare
 }
 
 // need returns the bytes that a save may take after so many more bytes of records. Requires mu.

@@ -43,7 +43,8 @@ func (m *Machine[S, R]) DoBatch(ctx context.Context, records ...[]byte) ([]R, er
 }
 
 // Shrink is [Machine.DoBatch] for records that make the state smaller, such as deletions. They may take some of the
-// space that the machine holds for a save. So small batches succeed even if the state has filled the disk.
+// space that the machine holds for a save. So small batches succeed even if the state has filled the disk, or if failed saves
+// have let the log reach Options.MaxUnsaved. That allowance is 16 KiB between two saves, plus 1/64 of the snapshot.
 // They may still fail while a hold, an archive or the hard links of a checkpoint keep old segments.
 func (m *Machine[S, R]) Shrink(ctx context.Context, records ...[]byte) ([]R, error) {
 	r := m.newRequest(records...)

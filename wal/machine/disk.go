@@ -155,10 +155,36 @@ func (d *disk) resizeShare(m *core, bytes int64) error {
 func (d *disk) release(size int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.revokeGrants()
+	d.reserve.HoldAllBut(size, d.reserve.Size())
+}
+
+// revokeGrants makes each machine ask for its share again. Requires mu.
+func (d *disk) revokeGrants() {
 	for m := range d.shares {
 		m.setGranted(0)
 	}
-	d.reserve.HoldAllBut(size, d.reserve.Size())
+}
+
+// lend empties the reserve for a Store that loads, if the disk has less than that store's part of it. extra is the store's
+// Options.Reserve. Until takeBack, the calls of other machines wait, since they would fill the reserve again.
+func (d *disk) lend(extra int64) (takeBack func()) {
+	d.mu.Lock()
+	had := d.reserve.Size()
+	part := had
+	if len(d.shares) > 0 {
+		part = min(had, d.reserve.sizeFor(d.largest+max(extra, 0)+leastAhead))
+	}
+	if !d.reserve.Lacks(part) {
+		d.mu.Unlock()
+		return func() {}
+	}
+	d.revokeGrants()
+	_ = d.reserve.Resize(0) // the store reports a disk that is still full
+	return func() {
+		defer d.mu.Unlock()
+		d.reserve.HoldAllBut(0, had)
+	}
 }
 
 // relieveSince calls relieve, unless one has ended since reliefs had that value.

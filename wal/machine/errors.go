@@ -17,7 +17,8 @@ var (
 	ErrApply = errors.New("a record could not be applied")
 
 	// ErrBehind: the log has reached Options.MaxUnsaved, and the last save has failed. The text has the cause.
-	// The record is certainly not in the log. Calls succeed again once a save does.
+	// The record is certainly not in the log. Calls succeed again once a save does. If that needs a deletion, see
+	// [Machine.Shrink].
 	ErrBehind = errors.New("machine: too many bytes are not saved")
 
 	// ErrGap: the saved state and the log do not meet. The text says how to go on.

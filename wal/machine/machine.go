@@ -61,7 +61,7 @@ type core struct {
 		abandoned *job  // ends when all cancelled calls so far have ended
 		pauses    int   // while above 0, no call is admitted
 		granted   int64 // bytes of the reserve that the machine may count on
-		shrunk    int64 // bytes of Shrink since the last save that granted did not cover
+		shrunk    int64 // bytes of Shrink since the last save that exceeded granted or MaxUnsaved
 		searching bool  // a search for space runs
 
 		confirmed map[wal.LSN]*call // durable and not applied, by their first LSNs
@@ -76,6 +76,7 @@ type core struct {
 		retry        *time.Timer   // not nil: a save has failed, and the next one waits for this
 		delay        time.Duration // of retry
 		reliefFailed bool          // the failed save was that of a relief
+		reliefInVain bool          // since the last success, a save of a Store has found no space even in a relief
 		saves        uint64
 		failures     uint64
 		saveErr      error

@@ -67,6 +67,7 @@ func OpenStore[S Store[R], R any](name string, store S, opts *Options) (*Machine
 		if err != nil {
 			return s, p, err
 		}
+		defer m.disk.lend(m.opts.Reserve)() // Load and Apply may write
 		saved, err := store.Load()
 		if err != nil {
 			return s, p, fmt.Errorf("load the store: %w", err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -100,7 +101,7 @@ func (m *core) saveInTurn() {
 		how = thorough
 	}
 	err := m.save(how)
-	if isFull(err) {
+	if isFull(err) && m.mayGainByRelief() {
 		m.disk.turn.Unlock()
 		err = m.disk.saveInRelief(m, err)
 	} else {
@@ -250,6 +251,7 @@ func (m *core) report(err error) error {
 	if err == nil {
 		m.mu.saves++
 		m.mu.delay = 0
+		m.mu.reliefInVain = false
 		return nil
 	}
 	m.mu.failures++
@@ -276,6 +278,15 @@ func (m *core) cancelRetry() {
 	m.mu.reliefFailed = false
 }
 
+// mayGainByRelief reports whether a relief may help a save that has found no space. The files of a Store may lie on another
+// disk. So once a relief has not helped it, it pauses the other machines again only if the log's disk is short of space.
+func (m *core) mayGainByRelief() bool {
+	m.mu.Lock()
+	inVain := m.mu.reliefInVain
+	m.mu.Unlock()
+	return !inVain || m.disk.reserve.Lacks(m.disk.reserve.Size())
+}
+
 // canFreeSpace reports whether a relief should save m.
 func (m *core) canFreeSpace() bool {
 	m.mu.Lock()
@@ -289,6 +300,7 @@ func (m *core) saveForRelief() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.reliefFailed = m.mu.retry != nil
+	m.mu.reliefInVain = m.mu.root.Kind == machinefmt.InStore && isFull(m.mu.saveErr)
 }
 
 // wantRelief makes the next relief save m, whose save has found no space.
