@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/collector/component"
+	"go.opentelemetry.io/collector/confmap"
 
 	"github.com/tidemark/tidemark/adapter/compress"
 	"github.com/tidemark/tidemark/wal"
@@ -33,14 +34,19 @@ type Config struct {
 	Compression string `mapstructure:"compression"`
 
 	// Encryption is off by default.
-	Encryption EncryptionConfig `mapstructure:"encryption"`
+	Encryption EncryptionConfig `mapstructure:"encryption,omitempty"`
 
 	// ImportFrom names another storage extension. Each client copies its data from there, once.
 	ImportFrom *component.ID `mapstructure:"import_from"`
 
+	// FSync makes each change durable before its call returns. The exception is that a queue has taken or sent an item.
+	// By default only a queue's new items are durable at once, and other changes within a second.
+	FSync bool `mapstructure:"fsync,omitempty"`
+
+	// Timeout is how long a client waits while another process has its log. The default is a second.
+	Timeout time.Duration `mapstructure:"timeout,omitempty"`
+
 	// These settings of file_storage have no effect. They let its configuration work under this extension's name.
-	FSync      bool           `mapstructure:"fsync,omitempty"`
-	Timeout    time.Duration  `mapstructure:"timeout,omitempty"`
 	Compaction map[string]any `mapstructure:"compaction,omitempty"`
 	Recreate   bool           `mapstructure:"recreate,omitempty"`
 
@@ -59,6 +65,28 @@ type EncryptionConfig struct {
 }
 
 var compressors = map[string]func() wal.Compressor{"none": compress.Off, "s2": compress.S2, "zstd": compress.Zstd}
+
+// Unmarshal implements [confmap.Unmarshaler]. It refuses the settings that would decode to "no limit" or "no encryption"
+// by mistake, as after an unset variable.
+func (c *Config) Unmarshal(conf *confmap.Conf) error {
+	if err := conf.Unmarshal(c); err != nil {
+		return err
+	}
+	if conf.Get("encryption") != nil && c.Encryption.KeyFile == "" {
+		return errors.New("encryption has no key_file, or an empty one: name a file of keys, or remove encryption to store plain data")
+	}
+	switch size := conf.Get("max_size").(type) {
+	case nil:
+		if conf.IsSet("max_size") {
+			return errors.New("max_size is empty, want a size such as 10GiB, or 0 for no limit")
+		}
+	case float64: // YAML has read it as a number, so 500.000 has become 500
+		if size != 0 && (size < 1000 || size != float64(c.MaxSize)) {
+			return fmt.Errorf("max_size reads as %v bytes, want a whole number without a point, or a size such as 10GiB", size)
+		}
+	}
+	return nil
+}
 
 // Validate returns an error that names each wrong setting. It does not read the key file.
 func (c *Config) Validate() error {

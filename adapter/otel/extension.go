@@ -9,6 +9,7 @@ import (
 	"maps"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"go.opentelemetry.io/collector/component"
 	"go.opentelemetry.io/collector/extension/xextension/storage"
@@ -108,6 +109,7 @@ func (e *storageExtension) open(ctx context.Context, o owner) (*storageClient, e
 	logger := e.settings.Logger.With(zap.Stringer("client", o))
 	opts := store.Options{
 		Codec: codec, Logger: slog.New(zapHandler{logger}), Counters: new(store.Counters), MaxSize: int64(e.config.MaxSize),
+		SyncAll: e.config.FSync,
 	}
 	if err := e.takeOver(ctx, o, dir, opts); err != nil {
 		return nil, err
@@ -116,7 +118,7 @@ func (e *storageExtension) open(ctx context.Context, o owner) (*storageClient, e
 	if err != nil {
 		return nil, err
 	}
-	c, err := client.Open(dir, opts, func(problem error) {
+	c, err := openPatiently(ctx, e.config.Timeout, dir, opts, func(problem error) {
 		if problem != nil {
 			logger.Error("the storage has a problem", zap.Error(problem))
 		} else {
@@ -131,6 +133,19 @@ func (e *storageExtension) open(ctx context.Context, o owner) (*storageClient, e
 		defer e.forget(o)
 		return errors.Join(c.Close(), metrics.Unregister())
 	})}, nil
+}
+
+// openPatiently waits up to timeout while another process has the log, such as a collector that is shutting down.
+func openPatiently(ctx context.Context, timeout time.Duration, dir string, opts store.Options, report func(error)) (*client.Client, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for {
+		c, err := client.Open(dir, opts, report)
+		if !errors.Is(err, wal.ErrLocked) || ctx.Err() != nil {
+			return c, err
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
 }
 
 func (e *storageExtension) forget(o owner) {

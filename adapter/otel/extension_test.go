@@ -39,17 +39,6 @@ func TestValidateNamesTheSetting(t *testing.T) {
 	}
 }
 
-func TestSizeTakesUnits(t *testing.T) {
-	var size ByteSize
-	for text, want := range map[string]ByteSize{"7": 7, "7B": 7, "10GiB": 10 << 30, "1.5 Gi": 3 << 29, "500mb": 500e6} {
-		require.NoError(t, size.UnmarshalText([]byte(text)))
-		require.Equal(t, want, size, text)
-	}
-	for _, text := range []string{"", "GiB", "-1GiB", "1,5GB", "0.1", "1iB", "9999999TiB"} {
-		require.ErrorContains(t, size.UnmarshalText([]byte(text)), "such as 10GiB", text)
-	}
-}
-
 // The bubble fails the test if a goroutine is left.
 func TestLifeCycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

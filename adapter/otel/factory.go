@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"sync"
+	"time"
 
 	"go.opentelemetry.io/collector/component"
 	"go.opentelemetry.io/collector/extension"
@@ -25,7 +26,7 @@ func defaultConfig() component.Config {
 	if runtime.GOOS == "windows" {
 		dir = filepath.Join(os.Getenv("ProgramData"), "Otelcol", "FileStorage")
 	}
-	return &Config{Directory: dir, DirectoryPermissions: defaultPermissions, Compression: "none"}
+	return &Config{Directory: dir, DirectoryPermissions: defaultPermissions, Compression: "none", Timeout: time.Second}
 }
 
 func create(_ context.Context, settings extension.Settings, config component.Config) (extension.Extension, error) {

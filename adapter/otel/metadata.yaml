@@ -11,6 +11,12 @@ attributes:
   client:
     description: The kind and id of the component, and the name of its storage.
     type: string
+  file:
+    description: The path of a segment.
+    type: string
+  remedy:
+    description: What the operator must do.
+    type: string
 
 telemetry:
   metrics:
@@ -42,6 +48,13 @@ telemetry:
       unit: "{sync}"
       attributes: [client]
       sum: {value_type: int, monotonic: true, async: true}
+    tidemark_storage_unreadable:
+      enabled: true
+      stability: alpha
+      description: Upper bound of the stored values that cannot be read. They keep all newer files on the disk.
+      unit: "{value}"
+      attributes: [client, file, remedy]
+      gauge: {value_type: int, async: true}
     tidemark_storage_written:
       enabled: true
       stability: alpha

@@ -42,11 +42,21 @@ func observe(provider metric.MeterProvider, o owner, c *store.Counters) (metric.
 		instruments = append(instruments, counter)
 		values = append(values, sum.value)
 	}
-	labels := metric.WithAttributes(attribute.Stringer("client", o))
+	unreadable, err := meter.Int64ObservableGauge(metricPrefix+"unreadable", metric.WithUnit("{value}"),
+		metric.WithDescription("Upper bound of the stored values that cannot be read. They keep all newer files on the disk."))
+	if err != nil {
+		return nil, err
+	}
+	client := attribute.Stringer("client", o)
+	labels := metric.WithAttributes(client)
 	return meter.RegisterCallback(func(_ context.Context, observer metric.Observer) error {
 		for i, instrument := range instruments {
 			observer.ObserveInt64(instrument.(metric.Int64Observable), values[i].Load(), labels)
 		}
+		for _, u := range c.Unreadable() {
+			observer.ObserveInt64(unreadable, int64(u.Values),
+				metric.WithAttributes(client, attribute.String("file", u.File), attribute.String("remedy", u.Remedy)))
+		}
 		return nil
-	}, instruments...)
+	}, append(instruments, unreadable)...)
 }

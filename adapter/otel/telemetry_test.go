@@ -10,11 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/collector/component/componentstatus"
 	"go.opentelemetry.io/collector/extension/xextension/storage"
+	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/embedded"
 	"go.opentelemetry.io/otel/metric/noop"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/tidemark/tidemark/wal"
 )
 
 // These types record metrics, and save the module a dependency on the SDK.
@@ -28,6 +31,7 @@ type (
 		noop.Observer
 		collect metric.Callback
 		values  map[string]int64
+		labels  attribute.Set // of the last value
 	}
 	instrument struct {
 		noop.Int64ObservableCounter
@@ -53,7 +57,8 @@ func (m *meter) RegisterCallback(collect metric.Callback, _ ...metric.Observable
 	return noop.Registration{}, nil
 }
 
-func (m *meter) ObserveInt64(i metric.Int64Observable, value int64, _ ...metric.ObserveOption) {
+func (m *meter) ObserveInt64(i metric.Int64Observable, value int64, opts ...metric.ObserveOption) {
+	m.labels = metric.NewObserveConfig(opts).Attributes()
 	m.values[strings.TrimPrefix(i.(instrument).name, metricPrefix)] = value
 }
 
@@ -64,7 +69,7 @@ func TestDamageAndRefusalsAreReported(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, bytes.Replace(data, []byte("second"), []byte("broken"), 1), 0o600))
 
 	m := &meter{values: map[string]int64{}}
-	core, lines := observer.New(zap.ErrorLevel)
+	core, lines := observer.New(zap.WarnLevel)
 	e.settings.MeterProvider = provider{meter: m}
 	e.settings.Logger = zap.New(core)
 	c := clientOf(t, e)
@@ -82,6 +87,7 @@ func TestDamageAndRefusalsAreReported(t *testing.T) {
 	require.Greater(t, m.values["written"], m.values["syncs"])
 	damage := lines.FilterMessageSnippet("stored data is damaged").All()
 	require.Len(t, damage, 1)
+	require.Len(t, lines.FilterMessageSnippet("max_size refuses").All(), 1)
 	require.Equal(t, "exporter otlp/eu/1 traces", damage[0].ContextMap()["client"])
 
 	described, err := os.ReadFile("metadata.yaml")
@@ -89,6 +95,54 @@ func TestDamageAndRefusalsAreReported(t *testing.T) {
 	for name := range m.values {
 		require.Contains(t, string(described), NewFactory().Type().String()+"_"+name+":")
 	}
+}
+
+func TestUnreadableItemIsReportedWithARemedyThatWorks(t *testing.T) {
+	config := Config{Directory: t.TempDir(), MaxSize: 1 << 20, Encryption: EncryptionConfig{KeyFile: keyFile(t, "1")}}
+	useKeys := func(digits ...string) {
+		var lines string
+		for _, digit := range digits {
+			lines += strings.Repeat(digit, 64) + "\n"
+		}
+		require.NoError(t, os.WriteFile(config.Encryption.KeyFile, []byte(lines), 0o600))
+	}
+	large := strings.Repeat("x", 10_000) // a snapshot follows
+	for i, key := range []string{"1", "2", "3"} {
+		useKeys([]string{"1", "2", "3"}[:i+1]...)
+		fill(t, newExtension(t, config), key+"0", large, key+"1", "small")
+	}
+
+	useKeys("1", "3")
+	e, h, m := newExtension(t, config), new(host), &meter{values: map[string]int64{}}
+	core, lines := observer.New(zap.ErrorLevel)
+	e.settings.MeterProvider = provider{meter: m}
+	e.settings.Logger = zap.New(core)
+	require.NoError(t, e.Start(ctx, h))
+	c := clientOf(t, e)
+	_, err := c.Get(ctx, "20")
+	require.ErrorIs(t, err, wal.ErrKey)
+	require.NoError(t, m.collect(ctx, m))
+	require.NoError(t, e.Shutdown(ctx))
+
+	require.GreaterOrEqual(t, m.values["unreadable"], int64(2))
+	file, _ := m.labels.Value("file")
+	remedy, _ := m.labels.Value("remedy")
+	require.FileExists(t, file.AsString())
+	require.Contains(t, err.Error(), file.AsString()+": LSN")
+	require.Equal(t, componentstatus.StatusRecoverableError, h.events[0].Status())
+	for _, text := range []any{h.events[0].Err().Error(), lines.All()[0].ContextMap()["error"]} {
+		require.Contains(t, text, file.AsString())
+		require.Contains(t, text, remedy.AsString())
+	}
+
+	require.Contains(t, remedy.AsString(), "add the missing key to key_file")
+	useKeys("1", "2", "3")
+	require.Len(t, content(t, newExtension(t, config)), 6)
+
+	useKeys("3")
+	_, dir, _ := strings.Cut(remedy.AsString(), "and remove ")
+	require.NoError(t, os.RemoveAll(dir))
+	require.Empty(t, content(t, newExtension(t, config)))
 }
 
 func TestStatusIsOKOnlyIfAllClientsAre(t *testing.T) {

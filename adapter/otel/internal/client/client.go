@@ -3,7 +3,6 @@
 package client
 
 import (
-	"cmp"
 	"errors"
 	"sync"
 	"time"
@@ -25,10 +24,16 @@ type Client struct {
 	store    *store.Store // nil after Close
 	queue    *queue
 	timer    *time.Timer
-	reported bool // the last report was of a problem
+	reported health
 }
 
-// Open opens the store in dir. The client calls report when a problem begins, and with nil when it ends.
+// health is the problems of a client, without their texts.
+type health struct {
+	cannotWrite, hasSkipped bool
+	unreadableFiles         int
+}
+
+// Open opens the store in dir. The client calls report when a problem begins or ends, with nil if none is left.
 // report must not call the client.
 func Open(dir string, opts store.Options, report func(error)) (*Client, error) {
 	s, err := store.Open(dir, opts)
@@ -96,9 +101,18 @@ func (c *Client) tick() {
 }
 
 func (c *Client) reportHealth() {
-	problem := cmp.Or(c.queue.skipped, c.store.Err())
-	if c.reported != (problem != nil) {
-		c.reported = problem != nil
-		c.report(problem)
+	files := c.store.Unreadable()
+	now := health{c.store.Err() != nil, c.queue.skipped != nil, len(files)}
+	if now == c.reported {
+		return
 	}
+	c.reported = now
+	problems := []error{c.store.Err()}
+	for _, u := range files {
+		problems = append(problems, u)
+	}
+	if len(files) == 0 {
+		problems = append(problems, c.queue.skipped)
+	}
+	c.report(errors.Join(problems...))
 }

@@ -22,8 +22,12 @@ type exporter struct {
 }
 
 func startExporter(d *waltest.Disk, maxSize int64) (*exporter, error) {
+	return startWith(store.Options{FS: d.FS(), SegmentSize: 16 << 10, MaxSize: maxSize})
+}
+
+func startWith(opts store.Options) (*exporter, error) {
 	e := new(exporter)
-	opts := store.Options{FS: d.FS(), SegmentSize: 16 << 10, MaxSize: maxSize, Counters: &e.counters}
+	opts.Counters = &e.counters
 	c, err := Open("store", opts, func(problem error) { e.reports = append(e.reports, problem) })
 	if err != nil {
 		return nil, err
@@ -131,6 +135,9 @@ func (e *exporter) send(n int) (ids []int) {
 	slices.Sort(ids)
 	return ids
 }
+
+// queued is what the collector counts towards queue_size.
+func (e *exporter) queued() int { return int(e.state.write-e.state.read) + len(e.state.dispatched) }
 
 func (e *exporter) drain() []int { return e.send(1 << 30) }
 

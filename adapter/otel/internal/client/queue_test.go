@@ -34,6 +34,19 @@ func TestItemCostsOneSyncAndTheRestIsDurableInASecond(t *testing.T) {
 	})
 }
 
+func TestSyncAllAddsNoSyncToAQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, err := startWith(store.Options{FS: wal.NewMemFS(), SyncAll: true})
+		require.NoError(t, err)
+		for id := range 100 {
+			require.NoError(t, e.put(id))
+			e.drain()
+		}
+		require.NoError(t, e.Close())
+		require.InDelta(t, 105, e.counters.Syncs.Load(), 5)
+	})
+}
+
 func TestStartIsOneStep(t *testing.T) { synctest.Test(t, killEachStart) }
 
 func killEachStart(t *testing.T) {
@@ -151,7 +164,7 @@ func TestUnreadableItemsComeAfterTheNextStart(t *testing.T) {
 			failAll(d, waltest.Read, syscall.EIO)
 			e.requeue()
 			sent := e.drain()
-			require.ErrorContains(t, e.problems()[0], "has skipped items")
+			require.ErrorContains(t, e.problems()[0], "restart the collector")
 			d.Heal()
 			require.NoError(t, e.put(n))
 			sent = append(sent, e.drain()...)
@@ -165,13 +178,14 @@ func TestReadErrorThatEndsBeforeTheDeletionLosesNothing(t *testing.T) {
 	d := backlog(t, 40)
 	e, err := startExporter(d, 0)
 	require.NoError(t, err)
-	e.queue.retries = readRetries
+	e.queue.retryUntil = time.Now()
 	failAll(d, waltest.Read, syscall.EIO)
 	require.ErrorIs(t, e.Batch([]store.Op{op(store.Get, 20, nil)}), store.ErrRead)
 	d.Heal()
 	require.NoError(t, e.Batch([]store.Op{op(store.Delete, 20, nil)}))
 
 	failAll(d, waltest.Read, syscall.EIO)
+	e.queue.failed = nil
 	_, err = e.step(store.Get, 10, nil)
 	require.ErrorIs(t, err, store.ErrRead)
 	d.Heal()

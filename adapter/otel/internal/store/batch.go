@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tidemark/tidemark/wal"
 )
@@ -76,6 +77,9 @@ func (cs *changes) drop(key string) {
 
 // Batch does all of ops in order, or none of them. If it sets a numbered key, it returns once it and all earlier
 // batches are durable. Other changes may wait for that, or for Sync. A batch without a Set fails only with [ErrRead].
+//
+// With Options.SyncAll no change waits. If a batch of deletions cannot be written, Batch returns the error. The deletions
+// then stay pending, since they may free a full disk.
 func (s *Store) Batch(ops []Op) error {
 	couldWrite := s.err == nil
 	err := s.tryBatch(ops)
@@ -85,6 +89,11 @@ func (s *Store) Batch(ops []Op) error {
 	}
 	if err != nil && !errors.Is(err, ErrRead) {
 		s.opts.Counters.Refused.Add(1)
+	}
+	if errors.Is(err, ErrLimit) && time.Since(s.warnedOfLimit) >= time.Minute {
+		s.warnedOfLimit = time.Now()
+		s.opts.Logger.Warn("max_size refuses new data. If an empty queue then reports that it is full, restart the collector",
+			"error", err, "refused_so_far", s.opts.Counters.Refused.Load())
 	}
 	return err
 }
@@ -98,7 +107,7 @@ func (s *Store) tryBatch(ops []Op) error {
 	mustWrite := false
 	for key, c := range cs.byKey {
 		growth -= s.pending.byKey[key].growth(key)
-		if c.value != nil && (isNumbered(key) || s.err != nil || s.pending.size > maxPending) {
+		if c.value != nil && (s.opts.SyncAll || isNumbered(key) || s.err != nil || s.pending.size > maxPending) {
 			mustWrite = true
 		}
 	}
@@ -108,6 +117,9 @@ func (s *Store) tryBatch(ops []Op) error {
 	case mustWrite:
 		err = s.write(cs, freeSpace)
 		s.count()
+	case s.opts.SyncAll && len(cs.byKey) > 0:
+		s.postpone(cs)
+		err = s.Sync()
 	default:
 		s.postpone(cs)
 	}
@@ -172,7 +184,9 @@ func (s *Store) newChange(key string) (change, error) {
 
 func (s *Store) postpone(cs changes) {
 	for key, c := range cs.byKey {
-		if _, hasEntry := s.index.entries[key]; c.value == nil && c.oldSize == 0 && !hasEntry {
+		_, hasEntry := s.index.entries[key]
+		mayBeHidden := s.firstHidden() != nil && !isNumbered(key)
+		if c.value == nil && c.oldSize == 0 && !hasEntry && !mayBeHidden {
 			s.pending.drop(key)
 			continue
 		}

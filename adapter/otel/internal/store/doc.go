@@ -27,4 +27,10 @@
 //
 // Open loads the snapshot and replays the later records. A snapshot only saves time. If it is damaged
 // or truncated, Open replays the whole log.
+//
+// # Records that cannot be read
+//
+// A search passes a record that it cannot read, and fails only for the keys between the nearest readable stamps. Those items
+// stay in the index. If the replay meets a bad sector, the index lacks the changes in it, and a named key may have an
+// older value. The store then writes no snapshot, so that each Open tries these records again. See [Unreadable].
 package store

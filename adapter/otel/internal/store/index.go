@@ -93,6 +93,16 @@ func (x *index) cut(gone run) {
 	}
 }
 
+// needs reports whether a live value may be in the records [from, to).
+func (x *index) needs(from, to wal.LSN) bool {
+	for _, e := range x.entries {
+		if from <= e.lsn && e.lsn < to {
+			return true
+		}
+	}
+	return slices.ContainsFunc(x.runs, func(r run) bool { return r.from.lsn < to && from < r.to.lsn })
+}
+
 // runOf returns the run that may have item n.
 func (x *index) runOf(n uint64) (run, bool) {
 	i := sort.Search(len(x.runs), func(i int) bool { return x.runs[i].to.key > n })

@@ -9,7 +9,7 @@ func (s *Store) load() error {
 	if err := s.loadSnapshot(first, last+1); err != nil {
 		return err
 	}
-	err := s.replay(func(r record) error {
+	err := s.replay(isBadSector, func(r record) error {
 		s.index.apply(r)
 		return nil
 	})
@@ -28,32 +28,36 @@ func (s *Store) loadSnapshot(first, end wal.LSN) error {
 	if err != nil || lsn < first || lsn >= end {
 		return err
 	}
-	r, ok, err := s.firstSound(lsn, lsn+1)
-	if !ok || r.kind != snapshotRecord {
+	p, err := s.firstSound(lsn, lsn+1, isBadSector)
+	if !p.found || p.kind != snapshotRecord {
 		return err
 	}
-	s.untilSnapshot = s.snapshotInterval(r)
-	s.index, err = decodeIndex(r)
+	s.untilSnapshot = s.snapshotInterval(p.record)
+	s.index, err = decodeIndex(p.record)
 	return err
 }
 
-// replay passes the sound records that the index lacks to apply.
-func (s *Store) replay(apply func(record) error) error {
+// replay passes the sound records that the index lacks to apply. It hides those whose errors passes accepts.
+func (s *Store) replay(passes func(error) bool, apply func(record) error) error {
 	end := s.log.LastLSN() + 1
 	for s.index.end.lsn < end {
 		from := s.index.end.lsn
-		r, ok, err := s.firstSound(from, end)
-		if err != nil {
+		p, err := s.firstSound(from, end, passes)
+		r := p.record
+		switch {
+		case err != nil:
 			return err
-		}
-		if !ok {
+		case !p.found && p.passed.err != nil: // new records need the stamp of the last one
+			return p.passed.err
+		case !p.found:
 			s.reportLoss(uint64(end-from), from, end)
 			s.index.end.lsn = end
 			s.index.end.total++ // no run may span records whose stamps are unknown
 			return nil
-		}
-		if to := r.before().lsn; to > from {
-			s.reportLoss(uint64(to-from), from, to)
+		case p.passed.err != nil:
+			s.hide(run{s.index.end, r.before()}, p.passed)
+		case r.before().lsn > from:
+			s.reportLoss(uint64(r.before().lsn-from), from, r.before().lsn)
 		}
 		if err := apply(r); err != nil {
 			return err
@@ -66,17 +70,22 @@ func (s *Store) replay(apply func(record) error) error {
 // clip drops the records before first from the index. It may still have them, because a store on a full disk truncates
 // the log without writing the deletions. clip reads the oldest record, so Open fails if its encryption key is missing.
 func (s *Store) clip(first wal.LSN) error {
-	r, ok, err := s.firstSound(first, s.index.end.lsn)
+	p, err := s.oldestFrom(first)
 	if err != nil {
 		return err
 	}
 	front := s.index.end
-	if ok {
-		front = r.before()
+	if p.found {
+		front = p.before()
 	}
 	if len(s.index.runs) > 0 && s.index.runs[0].from.lsn < first {
+		lost := run{s.index.runs[0].from, front}
+		lost.from.lsn = first
 		s.index.cut(run{to: front})
-		if front.lsn > first {
+		switch {
+		case p.passed.err != nil:
+			s.hide(lost, p.passed)
+		case front.lsn > first:
 			s.reportLoss(uint64(front.lsn-first), first, front.lsn)
 		}
 	}
@@ -89,4 +98,9 @@ func (s *Store) clip(first wal.LSN) error {
 		}
 	}
 	return nil
+}
+
+// oldestFrom reads the record that Open checks if the log begins at first.
+func (s *Store) oldestFrom(first wal.LSN) (probe, error) {
+	return s.firstSound(first, s.index.end.lsn, isBadSector)
 }

@@ -3,7 +3,6 @@ package store
 import (
 	"cmp"
 	"errors"
-	"iter"
 	"maps"
 	"slices"
 	"strconv"
@@ -16,6 +15,9 @@ const maxFound = 1 << 14
 
 // Walk calls visit for each key, until it returns an error. The items come last, and the other keys in byte order.
 func (s *Store) Walk(visit func(key string, value []byte) error) error {
+	if hidden := s.firstHidden(); hidden != nil { // it may have any key
+		return hidden
+	}
 	keys := slices.AppendSeq(slices.Collect(maps.Keys(s.index.entries)), maps.Keys(s.pending.byKey))
 	slices.Sort(keys)
 	if err := s.walkKeys(slices.Compact(keys), visit); err != nil {
@@ -29,25 +31,38 @@ func (s *Store) Walk(visit func(key string, value []byte) error) error {
 	})
 }
 
-// Numbers returns the numbered keys in the log in ascending order. It does no I/O, so it may add unused keys between them.
-func (s *Store) Numbers() iter.Seq[uint64] {
-	return func(yield func(uint64) bool) {
-		runs := slices.Clone(s.index.runs)
-		for key := range s.index.entries {
-			n, numbered := Number(key)
-			if _, inRun := s.index.runOf(n); numbered && !inRun {
-				runs = append(runs, run{mark{key: n}, mark{key: n + 1}})
-			}
-		}
-		slices.SortFunc(runs, func(a, b run) int { return cmp.Compare(a.from.key, b.from.key) })
-		for _, r := range runs {
-			for n := r.from.key; n < r.to.key; n++ {
-				if !yield(n) {
-					return
-				}
-			}
+// Span is the numbered keys [From, To).
+type Span struct{ From, To uint64 }
+
+// Numbers returns the numbered keys below end, in ascending order. It reads only until a span has its first value. So a
+// span may have unused keys after that. Numbers leaves out the values that it could not read, and err says why.
+func (s *Store) Numbers(end uint64) (spans []Span, err error) {
+	var stored []Span
+	for _, r := range s.index.runs {
+		stored = append(stored, Span{r.from.key, r.to.key})
+	}
+	for key := range s.index.entries {
+		n, numbered := Number(key)
+		if _, inRun := s.index.runOf(n); numbered && !inRun {
+			stored = append(stored, Span{n, n + 1})
 		}
 	}
+	slices.SortFunc(stored, func(a, b Span) int { return cmp.Compare(a.From, b.From) })
+	for _, span := range stored {
+		span.To = min(span.To, end)
+		for ; span.From < span.To; span.From++ {
+			value, failed := s.read(strconv.FormatUint(span.From, 10))
+			if value != nil {
+				spans = append(spans, span)
+				break
+			}
+			if u, ok := errors.AsType[*Unreadable](failed); ok && u.place.has(span.From) {
+				span.From = u.place.to.key - 1
+			}
+			err = cmp.Or(err, failed)
+		}
+	}
+	return spans, err
 }
 
 // NextNumber returns a number above all numbered keys in the log.
@@ -92,12 +107,7 @@ func (s *Store) read(key string) ([]byte, error) {
 		return slices.Clone(c.value), nil
 	}
 	if e, ok := s.index.entries[key]; ok {
-		r, sound, err := s.firstSound(e.lsn, e.lsn+1)
-		if err == nil && !sound {
-			s.reportLoss(1, e.lsn, e.lsn+1)
-			s.index.dropEntry(key)
-		}
-		return slices.Clone(r.value), err
+		return s.readEntry(key, e)
 	}
 	n, ok := Number(key)
 	if !ok {
@@ -107,11 +117,29 @@ func (s *Store) read(key string) ([]byte, error) {
 	return value, err
 }
 
+func (s *Store) readEntry(key string, e entry) ([]byte, error) {
+	p, err := s.firstSound(e.lsn, e.lsn+1, mayBeLocal)
+	switch {
+	case err != nil:
+		return nil, err
+	case p.passed.err != nil:
+		return nil, s.noteUnreadable(run{mark{lsn: e.lsn}, mark{lsn: e.lsn + 1}}, 1, p.passed)
+	case !p.found:
+		s.reportLoss(1, e.lsn, e.lsn+1)
+		s.index.dropEntry(key)
+	}
+	s.noteReadable(e.lsn, e.lsn+1)
+	return slices.Clone(p.value), nil
+}
+
 // placeOf returns the place of the item with that key, or the zero run.
 func (s *Store) placeOf(key string) (run, error) {
 	n, numbered := Number(key)
-	if _, inRun := s.index.runOf(n); !numbered || !inRun {
+	if !numbered {
 		return run{}, nil
+	}
+	if _, inRun := s.index.runOf(n); !inRun {
+		return run{}, s.lastingError(n)
 	}
 	if place, ok := s.found[n]; ok {
 		delete(s.found, n)
@@ -125,10 +153,14 @@ func (s *Store) placeOf(key string) (run, error) {
 }
 
 // search returns a copy of item n, and its place. If n is in a run but has no sound item, the place is the gap around it.
+// If a record in that gap cannot be read, the error is an [Unreadable].
 //
 // A queue asks for the item after the last one. So the search first reads the next few records. Then it doubles
 // its steps, and ends as a binary search.
 func (s *Store) search(n uint64) (value []byte, place run, err error) {
+	if err := s.lastingError(n); err != nil {
+		return nil, run{}, err
+	}
 	place, ok := s.index.runOf(n)
 	if !ok {
 		return nil, run{}, nil
@@ -139,24 +171,30 @@ func (s *Store) search(n uint64) (value []byte, place run, err error) {
 	if s.cursor.lsn > place.from.lsn && s.cursor.key <= n {
 		place.from = s.cursor
 	}
+	var failed failure // within place
 	for step, end := 0, place.to.lsn; place.from.lsn < end; step++ {
-		probe := place.from.lsn + min((end-place.from.lsn)/2, wal.LSN(1)<<min(step, 63)>>8)
-		r, sound, err := s.firstSound(probe, end)
+		at := place.from.lsn + min((end-place.from.lsn)/2, wal.LSN(1)<<min(step, 63)>>8)
+		p, err := s.firstSound(at, end, mayBeLocal)
 		switch {
 		case err != nil:
 			return nil, run{}, err
-		case !sound:
-			end = probe
-		case r.after.key <= n:
-			place.from = r.after
-		case r.before().key > n:
-			place.to = r.before()
-			end = probe
+		case !p.found:
+			end = at
+			failed = p.passed.or(failed)
+		case p.after.key <= n:
+			place.from = p.after
+		case p.before().key > n:
+			place.to = p.before()
+			end = at
+			failed = p.passed
 		default:
-			place = run{r.before(), r.after}
+			place = run{p.before(), p.after}
 			s.remember(n, place)
-			return slices.Clone(r.value), place, nil
+			return slices.Clone(p.value), place, nil
 		}
+	}
+	if place.size() > 0 && failed.err != nil {
+		return nil, run{}, s.noteUnreadable(place, place.maxItems(), failed)
 	}
 	if place.size() > 0 { // the stamps on both sides prove that items were here
 		s.reportLoss(place.maxItems(), place.from.lsn, place.to.lsn)
@@ -173,27 +211,57 @@ func (s *Store) remember(n uint64, place run) {
 	}
 	s.found[n] = place
 	s.cursor = place.to
+	s.noteReadable(place.from.lsn, place.to.lsn)
 }
 
-// firstSound returns the first undamaged record in [lsn, end). Its value is valid until the next call.
-func (s *Store) firstSound(lsn, end wal.LSN) (r record, ok bool, err error) {
+// probe is the result of firstSound.
+type probe struct {
+	record // its value is valid until the next probe
+	found  bool
+	passed failure // the first read before the record that has failed
+}
+
+// failure is a read that has failed for another reason than damage. The zero value is none.
+type failure struct {
+	lsn wal.LSN
+	err error
+}
+
+func (f failure) or(other failure) failure {
+	if f.err == nil {
+		return other
+	}
+	return f
+}
+
+// firstSound looks for the first record in [lsn, end) that it can read. It passes damage, and the errors that passes accepts.
+func (s *Store) firstSound(lsn, end wal.LSN, passes func(error) bool) (p probe, err error) {
 	for lsn < end {
 		data, err := s.readRecord(lsn)
 		if damage, ok := errors.AsType[*wal.CorruptError](err); ok {
 			lsn = max(damage.Next, lsn+1)
 			continue
 		}
-		if err != nil {
-			return record{}, false, err
+		if err != nil && !passes(err) {
+			return probe{}, err
 		}
-		r, err := decodeRecord(lsn, data)
+		if err != nil {
+			p.passed = p.passed.or(failure{lsn, err})
+			lsn++
+			if bad, ok := errors.AsType[*wal.UnreadableError](err); ok {
+				lsn = max(bad.Next, lsn)
+			}
+			continue
+		}
+		p.record, err = decodeRecord(lsn, data)
 		if err != nil && s.log.Meta() != nil { // the meta is ours, so another program has appended this record
 			lsn++
 			continue
 		}
-		return r, err == nil, err
+		p.found = err == nil
+		return p, err
 	}
-	return record{}, false, nil
+	return p, nil
 }
 
 func (s *Store) readRecord(lsn wal.LSN) (data []byte, err error) {

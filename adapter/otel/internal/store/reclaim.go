@@ -1,6 +1,8 @@
 package store
 
 import (
+	"errors"
+	"slices"
 	"sort"
 
 	"github.com/tidemark/tidemark/wal"
@@ -8,21 +10,32 @@ import (
 
 // reclaim drops the dead segments at the front. If a few old values keep many dead bytes, it first writes them again.
 func (s *Store) reclaim() error {
-	dead, worthwhile := s.chooseFronts(s.log.Segments())
-	if err := s.truncate(dead); err != nil || worthwhile == dead || len(s.pending.byKey) > 0 {
+	segments := s.log.Segments()
+	dead, worthwhile := s.chooseFronts(segments)
+	if hidden := s.firstHidden(); hidden != nil && hidden.place.from.lsn < worthwhile {
+		return errors.Join(hidden, s.truncate(segments, min(dead, hidden.place.from.lsn)))
+	}
+	if err := s.truncate(segments, dead); err != nil || worthwhile == dead || len(s.pending.byKey) > 0 {
 		return err
 	}
 	if err := s.rewriteBefore(worthwhile); err != nil {
 		return err
 	}
-	return s.truncate(worthwhile)
+	return s.truncate(segments, worthwhile)
 }
 
-func (s *Store) truncate(front wal.LSN) error {
-	if front <= s.log.FirstLSN() {
-		return nil
+// truncate drops the segments that end at front or earlier. Open refuses a log whose oldest record needs a missing key.
+// So an older segment stays before such a record.
+func (s *Store) truncate(segments []wal.SegmentInfo, front wal.LSN) error {
+	for _, segment := range slices.Backward(segments) {
+		if segment.First > front || segment.First <= s.log.FirstLSN() {
+			continue
+		}
+		if _, err := s.oldestFrom(segment.First); !lacksKey(err) {
+			return s.log.TruncateFront(segment.First)
+		}
 	}
-	return s.log.TruncateFront(front)
+	return nil
 }
 
 // chooseFronts returns the first LSNs of two segments. Nothing is live before dead. The live values before worthwhile

@@ -13,7 +13,7 @@ func (s *Store) revive() error {
 			return err
 		}
 	}
-	return s.replay(s.undo)
+	return s.replay(func(error) bool { return false }, s.undo)
 }
 
 func (s *Store) reopen() error {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync/atomic"
+	"time"
 
 	"github.com/tidemark/tidemark/wal"
 )
@@ -17,6 +18,7 @@ type Options struct {
 	Counters    *Counters
 	MaxSize     int64 // bytes of keys and values; 0: no limit
 	SegmentSize int64 // bytes; by default 16 MiB, or less for a small MaxSize
+	SyncAll     bool  // each Batch returns only once its changes are durable
 }
 
 // Counters are the figures of a store. Any goroutine may read them.
@@ -26,6 +28,16 @@ type Counters struct {
 	Written atomic.Int64 // bytes written to segments
 	Damaged atomic.Int64 // an upper bound of the values lost to damage; a lost end of the log counts as 1
 	Refused atomic.Int64 // batches that exceeded MaxSize, or that could not be written
+
+	unreadable atomic.Pointer[[]*Unreadable]
+}
+
+// Unreadable returns an error for each file with values that could not be read, and that are still stored.
+func (c *Counters) Unreadable() []*Unreadable {
+	if files := c.unreadable.Load(); files != nil {
+		return *files
+	}
+	return nil
 }
 
 // Store is an open store. It is for one goroutine at a time, and writes only when it is called.
@@ -39,6 +51,7 @@ type Store struct {
 	pending      changes
 	batches      uint64 // calls of Batch
 	indexIsAhead bool   // it has dropped values that no record deletes, so the log needs a snapshot
+	unreadable   []*Unreadable
 
 	// These only save reads.
 	reader     *wal.Reader
@@ -52,6 +65,7 @@ type Store struct {
 	untilReclaim  int64 // bytes to delete or replace before the next search for dead segments
 	counted       struct{ syncs, bytes uint64 }
 	err           error
+	warnedOfLimit time.Time
 }
 
 // Open opens the store in dir, or creates it. It passes damage, and reports it to the logger and the counters.
@@ -71,7 +85,8 @@ func Open(dir string, opts Options) (*Store, error) {
 	if err := s.load(); err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
-	if log.Stats().Segments > 32 { // reclaim opens each segment, which would slow the start
+	// reclaim opens each segment, which would slow the start of a large backlog. Other logs must not wait: the run may be short.
+	if n := int64(log.Stats().Segments); n > 32 && s.size() > n*opts.SegmentSize/4 {
 		s.untilReclaim = opts.SegmentSize / 2
 	}
 	s.count()
@@ -97,6 +112,7 @@ func (s *Store) Sync() error {
 	if err != nil {
 		s.dropDeletedItems()
 	}
+	s.dropDeadNotes()
 	if s.untilReclaim <= 0 || errors.Is(s.err, wal.ErrNoSpace) {
 		s.untilReclaim = s.opts.SegmentSize / 2
 		if err := s.reclaim(); err != nil && s.err == nil {

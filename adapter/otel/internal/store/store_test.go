@@ -204,6 +204,45 @@ func TestLimitRefusesOnlyGrowth(t *testing.T) {
 	require.EqualValues(t, 2, s.opts.Counters.Refused.Load())
 }
 
+func TestSyncAllSurvivesAPowerLossAndFreesAFullDisk(t *testing.T) {
+	d := waltest.New(4096)
+	opts := on(d)
+	opts.SyncAll = true
+	s := open(t, opts)
+	for _, want := range [][]byte{value(1, 8), nil} {
+		op := Op{Set, "name", want}
+		if want == nil {
+			op.Verb = Delete
+		}
+		do(t, s, op)
+		require.Equal(t, want, get(t, open(t, on(d.State().Oldest().Disk())), "name"), "after a power loss")
+	}
+
+	d.SetLimit(10 * segmentSize)
+	n := 0
+	for s.Batch([]Op{put(n, 1000)}) == nil {
+		n++
+	}
+	for i := range n {
+		_ = s.Batch([]Op{remove(i)})
+	}
+	do(t, s, put(n, 1000))
+}
+
+func TestShortRunsFreeADrainedBacklog(t *testing.T) {
+	s := open(t, on(waltest.New(4096)))
+	for n := range 300 {
+		do(t, s, put(n, 2000))
+	}
+	for n := range 300 {
+		do(t, s, remove(n))
+		if n%3 == 0 {
+			s = reopen(t, s)
+		}
+	}
+	require.Less(t, reopen(t, s).log.Stats().Segments, 10)
+}
+
 func TestPendingValueIsACopy(t *testing.T) {
 	s := open(t, Options{FS: wal.NewMemFS()})
 	buffer := []byte("value")

@@ -21,7 +21,7 @@ const (
 
 // write appends the pending changes and cs in one step, with one sync. After an error the content is as before.
 func (s *Store) write(cs changes, may space) error {
-	if len(s.pending.byKey)+len(cs.byKey) == 0 && !s.indexIsAhead {
+	if len(s.pending.byKey)+len(cs.byKey) == 0 && (!s.indexIsAhead || s.firstHidden() != nil) {
 		return nil
 	}
 	records := s.recordsFor(cs)
@@ -67,7 +67,7 @@ func (s *Store) recordsFor(cs changes) []record {
 		records = append(records, c.record(key))
 	}
 	slices.SortFunc(records, func(a, b record) int { return compareKeys(a.key, b.key) })
-	if s.untilSnapshot <= 0 || s.indexIsAhead {
+	if (s.untilSnapshot <= 0 || s.indexIsAhead) && s.firstHidden() == nil {
 		records = slices.Insert(records, 0, record{kind: snapshotRecord, value: encodeIndex(s.index)})
 	}
 

@@ -1,0 +1,84 @@
+package otel
+
+import (
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/collector/confmap"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+func readConfig(t *testing.T, yaml string) (*Config, error) {
+	retrieved, err := confmap.NewRetrievedFromYAML([]byte(yaml))
+	require.NoError(t, err)
+	conf, err := retrieved.AsConf()
+	require.NoError(t, err)
+	c := defaultConfig().(*Config)
+	return c, conf.Unmarshal(c)
+}
+
+func TestMistypedSizeIsRefused(t *testing.T) {
+	for text, want := range map[string]ByteSize{
+		"0": 0, "0.0": 0, "0GB": 0, "7": 7, `"7"`: 7, "7B": 7, "1e9": 1e9, "4096.0": 4096, `"4096.0"`: 4096, "1_000": 1000,
+		"10GiB": 10 << 30, "1.5 Gi": 3 << 29, "500mb": 500e6, ".5k": 500, "1.500GB": 1.5e9, "0.1KiB": 102, "5.GB": 5e9,
+		"1,000,000": 1e6, "1,000.5MB": 1000.5e6, `" 10\u00a0GB "`: 10e9, "2PiB": 2 << 50,
+	} {
+		c, err := readConfig(t, "max_size: "+text)
+		require.NoError(t, err, text)
+		require.Equal(t, want, c.MaxSize, text)
+	}
+	for _, text := range []string{
+		"", `""`, "GiB", "-1GiB", "1,5GB", "0,5GB", "1,500GB", "0,5", "0.5", `"0.1"`, "0.0001k", "500.000", `"500.000"`, "1.000.000",
+		"1500.5", "0 5GB", "0O0MB", "0 gigs", "1iB", "9999999TiB", "1e30", ".inf", ".nan", "true",
+	} {
+		_, err := readConfig(t, "max_size: "+text)
+		require.ErrorContains(t, err, "max_size", text)
+	}
+}
+
+func TestEncryptionWithoutAKeyFileIsRefused(t *testing.T) {
+	for _, block := range []string{`{key_file: ""}`, "{key_file: }", "{accept_plain: false}", "{}"} {
+		_, err := readConfig(t, "encryption: "+block)
+		require.ErrorContains(t, err, "encryption has no key_file", block)
+	}
+	for _, yaml := range []string{"encryption: {key_file: keys}", "encryption: null", "compression: s2"} {
+		_, err := readConfig(t, yaml)
+		require.NoError(t, err, yaml)
+	}
+	printed := confmap.New()
+	require.NoError(t, printed.Marshal(defaultConfig()))
+	require.NoError(t, printed.Unmarshal(defaultConfig()))
+}
+
+func TestFSyncWritesEachChangeBeforeItReturns(t *testing.T) {
+	for fsync, want := range map[bool][]int{false: {0, 0}, true: {1, 0}} {
+		synctest.Test(t, func(t *testing.T) {
+			config := Config{Directory: t.TempDir(), FSync: fsync}
+			afterKill := func() map[string]string {
+				dir := t.TempDir()
+				require.NoError(t, os.CopyFS(dir, os.DirFS(config.Directory)))
+				return content(t, newExtension(t, Config{Directory: dir}))
+			}
+			c := clientOf(t, newExtension(t, config))
+			require.NoError(t, c.Set(ctx, "offset", []byte("7")))
+			require.Len(t, afterKill(), want[0], "after the Set")
+			require.NoError(t, c.Delete(ctx, "offset"))
+			require.Len(t, afterKill(), want[1], "after the Delete")
+		})
+	}
+}
+
+func TestTimeoutWaitsForAnotherCollector(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		config := Config{Directory: t.TempDir(), Timeout: 2 * time.Second}
+		old := clientOf(t, newExtension(t, config))
+		time.AfterFunc(3*time.Second, func() { _ = old.Close(ctx) })
+		_, err := tryClient(newExtension(t, config))
+		require.ErrorIs(t, err, wal.ErrLocked)
+		clientOf(t, newExtension(t, config))
+	})
+}
