@@ -25,7 +25,7 @@
 //	  damaged   items that it could not read
 //	  pending   the number of items below next that it still needs. Then for each, in the order of the IDs:
 //	    gap     twice the number of IDs left out since front or the item before. Plus 1 if the next two fields follow
-//	    tries   how often the consumer got it; 1 if missing
+//	    tries   how often the consumer got it; 1 if missing; 0 if it could not read it
 //	    delay   milliseconds from time until it comes again; 0 if missing
 //
 // The log may begin after front. No consumer needs the items before its first record, whatever the ledger says.
@@ -39,7 +39,7 @@
 //	ledger
 //
 // So a new meta makes both slots invalid. Of the meta and the valid slots, the ledger with the highest serial counts. If that
-// names items after the end of the log, the meta counts.
+// names items after the end of the log, the log has lost them. The meta then counts until the log has a record for each.
 package queuefmt
 
 import (

@@ -11,7 +11,7 @@ const (
 	SlotSize = MaxSize + 4096
 	FileSize = 2 * SlotSize
 
-	slotHeaderSize = 12
+	SlotHeaderSize = 12
 )
 
 // NoSlot is the place of a ledger that is in no slot.
@@ -57,11 +57,11 @@ func Newest(meta, file []byte) (newest Ledger, slot int, err error) {
 
 // ledgerIn returns nil unless b begins with a valid slot.
 func ledgerIn(meta, b []byte) []byte {
-	if len(b) < slotHeaderSize {
+	if len(b) < SlotHeaderSize {
 		return nil
 	}
 	size := binary.LittleEndian.Uint32(b[8:])
-	rest := b[slotHeaderSize:]
+	rest := b[SlotHeaderSize:]
 	if size > MaxSize || int(size) > len(rest) || checksum(meta, rest[:size]) != binary.LittleEndian.Uint64(b) {
 		return nil
 	}

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"log/slog"
+	"sync"
 	"time"
 )
 
@@ -65,11 +66,27 @@ func (q *Queue) dropped() uint64 {
 	return q.mu.dropped
 }
 
+// throttle allows a line in the log once a minute. It is safe for concurrent use.
+type throttle struct {
+	sync.Mutex
+	last time.Time
+}
+
+func (t *throttle) allows() bool {
+	t.Lock()
+	defer t.Unlock()
+	if time.Since(t.last) < warnEvery {
+		return false
+	}
+	t.last = time.Now()
+	return true
+}
+
 // warner writes the warnings of the background, at most once a minute.
 type warner struct {
 	logger  *slog.Logger
 	dropped uint64 // items that it has reported
-	last    time.Time
+	throttle
 }
 
 // warn returns false if it has to keep a warning for later.
@@ -77,10 +94,9 @@ func (w *warner) warn(dropped uint64, err error) bool {
 	if dropped == w.dropped && err == nil {
 		return true
 	}
-	if time.Since(w.last) < warnEvery {
+	if !w.allows() {
 		return false
 	}
-	w.last = time.Now()
 	w.reportDrops(dropped)
 	if err != nil {
 		w.logger.Warn("queue: cannot save the acknowledgements, or free their space", "err", err)

@@ -14,6 +14,8 @@ type Consumer struct {
 	q      *Queue
 	cursor *cursor // under q.mu
 
+	reported throttle // of unreadable items
+
 	changed chain.Signal // fires after a Nack, and when the consumer is deleted
 	waiting turn         // held by the one Next that waits for signals
 	reading struct {
@@ -125,7 +127,8 @@ func (c *Consumer) Lag() uint64 {
 }
 
 // Ack acknowledges items, in any order. It does not wait for the disk: until [Queue.Sync] or the background has made that
-// durable, a crash repeats them. Ack ignores items that were acknowledged or dropped before.
+// durable, a crash repeats them. Ack ignores items that were acknowledged or dropped before. It gives up the items
+// of a [ReadError].
 //
 // The errors are [ErrNotDelivered], [ErrNoConsumer] and [wal.ErrClosed]. After an error, Ack has acknowledged nothing.
 func (c *Consumer) Ack(ids ...ID) error {
@@ -136,7 +139,7 @@ func (c *Consumer) Ack(ids ...ID) error {
 	}
 	before := len(c.cursor.pending)
 	for _, id := range ids {
-		c.cursor.remove(id)
+		c.cursor.ack(id)
 	}
 	if len(c.cursor.pending) < before {
 		c.q.mu.acks += int64(before - len(c.cursor.pending))

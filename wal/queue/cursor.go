@@ -2,6 +2,7 @@ package queue
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -20,12 +21,14 @@ type cursor struct {
 
 	repeats  []repeat  // the pending items that were handed back, in the order in which they come again
 	newUntil time.Time // until then new items go before repeats
+
+	unreadable map[ID]error // the repeats whose last read has failed
 }
 
-// pending is an item that the consumer got and has not acknowledged.
+// pending is an item that the consumer got or could not read, and has not acknowledged.
 type pending struct {
 	id       ID
-	attempts int
+	attempts int       // 0: no read has succeeded
 	due      time.Time // when it comes again; zero: a caller has it
 	retried  time.Time // when a caller got it again; zero: none did since the last handBack
 }
@@ -67,6 +70,11 @@ func (c *cursor) firstRepeat(most int) (r repeat, ok bool) {
 	return r, false
 }
 
+// isDelayed reports whether p waits because of a Nack.
+func (c *cursor) isDelayed(p pending, now time.Time) bool {
+	return p.due.After(now) && c.unreadable[p.id] == nil
+}
+
 // awaits reports whether id is the next new item or a pending one.
 func (c *cursor) awaits(id ID) bool {
 	if id == c.next {
@@ -86,6 +94,7 @@ func (c *cursor) deliver(id ID) (attempts int) {
 	at, _ := c.find(id)
 	p := &c.pending[at]
 	c.cancelRepeat(p)
+	delete(c.unreadable, id)
 	p.retried = time.Now()
 	p.attempts = min(p.attempts, queuefmt.MaxAttempts-1) + 1
 	return p.attempts
@@ -127,7 +136,16 @@ func (c *cursor) remove(id ID) {
 	if at, ok := c.find(id); ok {
 		c.cancelRepeat(&c.pending[at])
 		c.pending = without(c.pending, at)
+		delete(c.unreadable, id)
 	}
+}
+
+// ack ends an item, if it is pending. One that the consumer could not read counts as damaged.
+func (c *cursor) ack(id ID) {
+	if at, ok := c.find(id); ok && (c.pending[at].attempts == 0 || c.unreadable[id] != nil) {
+		c.damaged++
+	}
+	c.remove(id)
 }
 
 // without deletes an element. For the first one, which is usual, it moves no other.
@@ -156,6 +174,7 @@ func (c *cursor) skipTo(id ID) uint64 {
 	unseen := id - min(id, c.next)
 	c.pending = c.pending[at:]
 	c.repeats = slices.DeleteFunc(c.repeats, func(r repeat) bool { return r.id < id })
+	maps.DeleteFunc(c.unreadable, func(other ID, _ error) bool { return other < id })
 	c.next += unseen
 	return uint64(at) + uint64(unseen)
 }

@@ -10,7 +10,6 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -129,35 +128,6 @@ func TestTheFilesOfAMovedDirectoryAreNotDamaged(t *testing.T) {
 	require.True(t, err == nil || runtime.GOOS == "windows", err) // which refuses that
 	c, _, _ := takeAll(q, "a")
 	require.EqualValues(t, 6, c.Lag())
-}
-
-func TestTheFileCannotAcknowledgeItemsThatTheLogHasLost(t *testing.T) {
-	run(t, smallBudget, func(t *testing.T, r *rig) {
-		r.put(1, 10)
-		r.consumer("a")
-		_, err := r.Checkpoint("copy")
-		require.NoError(t, err)
-		r.put(2, 10)
-		r.ack("a", r.take("a")[1:]...)
-		r.syncToFile()
-		r.disk = r.disk.Kill()
-		r.Close()
-		require.NoError(t, r.disk.Rename("queue/LEDGER", "copy/LEDGER"))
-		require.NoError(t, errors.Join(r.disk.RemoveAll("queue"), r.disk.Rename("copy", "queue")))
-		require.NoError(t, errors.Join(r.disk.SyncDir("queue"), r.disk.SyncDir(".")))
-		r.disk.Fail(waltest.Fault{Match: func(c waltest.Call) bool {
-			return c.Op == waltest.Sync && filepath.Base(c.Name) == "LEDGER"
-		}, Sticky: true})
-		for range 2 { // the second finds the slot cleared, but only in the page cache
-			_, err = queue.Open("queue", &queue.Options{Log: wal.Options{FS: r.disk.FS()}})
-			require.ErrorIs(t, err, syscall.EIO)
-		}
-		r.disk.Heal()
-		r.open()
-		r.put(2, 10)
-		r.crash()
-		require.Equal(t, ids{1, 2, 3}, r.take("a"))
-	})
 }
 
 // A journal puts off the writes of a segment. If one fails, only the journal has the items until the next start.

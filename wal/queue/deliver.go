@@ -2,6 +2,7 @@ package queue
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -21,7 +22,9 @@ type Damage struct {
 // Next passes damaged items: see Options.Damaged. An error costs no item, and the next call tries again. The errors:
 //   - That of ctx, [ErrNoConsumer] and [wal.ErrClosed].
 //   - [wal.ErrFailed]: the log has failed, and no item is ready. Close the queue and open it again.
-//   - [wal.ErrKey], or an error of the file system. If that lasts, [Consumer.DropBefore] gives up the item.
+//   - A [ReadError]: items have a bad sector or lack their key. Further calls return the later items, and this error whenever no
+//     other item is ready. So pause before the next call.
+//   - Another error of the file system or the codec. If that lasts, [Consumer.DropBefore] gives up the item.
 func (c *Consumer) Next(ctx context.Context) (Item, error) {
 	if err := ctx.Err(); err != nil {
 		return Item{}, err
@@ -116,13 +119,27 @@ func (c *Consumer) choose() (ID, error) {
 	return 0, nil
 }
 
-// take delivers an item, or passes damage. If no item is ready, it returns neither.
+// take delivers an item, or passes damage. If no item is ready, it tries the unreadable ones again before it returns neither.
 func (c *Consumer) take(ctx context.Context) (Item, *Damage, error) {
-	q := c.q
 	if err := c.reading.lockContext(ctx); err != nil {
 		return Item{}, nil, err
 	}
 	defer c.reading.unlock()
+	item, damage, err := c.takeReady(ctx)
+	if item.ID != 0 || damage != nil || err != nil || !c.rereadNow() {
+		return item, damage, err
+	}
+	item, damage, err = c.takeReady(ctx)
+	if item.ID != 0 || damage != nil || err != nil {
+		return item, damage, err
+	}
+	return Item{}, nil, c.readErr()
+}
+
+// takeReady is take for the items that are ready. It sets unreadable ones aside. Requires reading.
+func (c *Consumer) takeReady(ctx context.Context) (Item, *Damage, error) {
+	q := c.q
+	var failingSince time.Time
 	for {
 		q.mu.Lock()
 		id, err := c.choose()
@@ -130,11 +147,23 @@ func (c *Consumer) take(ctx context.Context) (Item, *Damage, error) {
 		if id == c.cursor.next {
 			read = c.readOn
 		}
+		var began time.Time // zero: a failure would be the first, which the caller gets at once
+		if len(c.cursor.unreadable) > 0 {
+			began = time.Now()
+		}
 		q.mu.Unlock()
 		if id == 0 {
 			return Item{}, nil, err
 		}
 		item, err := read(id)
+		if isUnreadable(err) {
+			failingSince = cmp.Or(failingSince, began)
+			c.setAside(id, began, err)
+			if !began.IsZero() && ctx.Err() == nil && time.Since(failingSince) < rereadEvery {
+				continue
+			}
+			return Item{}, nil, c.readErr()
+		}
 		if err == nil && q.expires() && q.isOld(item.Time) {
 			q.expire()
 		}

@@ -13,21 +13,23 @@
 // # Words
 //
 //	item     bytes of the caller, possibly none
-//	pending  a consumer got the item, and has not acknowledged it
+//	pending  a consumer got the item or could not read it, and has not acknowledged it
 //	front    the oldest item that any consumer needs
 //	ledger   says which items each consumer needs
 //	save     makes the ledger durable: as the meta of the log, or in the file LEDGER
 //
 // # Where things are
 //
-//	queue.go     the locks, and Close; open.go, options.go, errors.go
-//	put.go       Put; limits.go admits items; drop.go drops old ones
-//	consumer.go  Ack, Nack, and how a consumer begins and ends; deliver.go has Next
-//	ledger.go    the state of all consumers, without I/O; cursor.go has that of one
-//	save.go      makes the ledger durable; background.go says when; ledgerfile.go has the file
-//	space.go     truncates the log, also on a full disk
-//	items.go     reads and finds items
-//	stats.go     Stats, Inspect
+//	queue.go       the locks, and Close; open.go, options.go, errors.go
+//	put.go         Put; limits.go admits items; drop.go drops old ones
+//	consumer.go    Ack, Nack, and how a consumer begins and ends; deliver.go has Next
+//	unreadable.go  sets items aside that have a bad sector, or lack their key
+//	lostend.go     keeps the IDs of lost items from new ones
+//	ledger.go      the state of all consumers, without I/O; cursor.go has that of one
+//	save.go        makes the ledger durable; background.go says when; ledgerfile.go has the file
+//	space.go       truncates the log, also on a full disk
+//	items.go       reads and finds items
+//	stats.go       Stats, Inspect
 //
 // Package internal/queuefmt has the format.
 package queue

@@ -11,15 +11,20 @@ import (
 func (q *Queue) dropExcess(keep ID) {
 	q.limiting.lock()
 	defer q.limiting.unlock()
-	if !q.isOver() || q.measure() != nil {
+	if !q.isOver() {
+		return
+	}
+	if err := q.measure(); err != nil {
+		q.reportInexact("MaxBytes", err)
 		return
 	}
 	if q.isOver() {
 		most := q.opts.MaxBytes - min(q.opts.MaxBytes/64, 1<<20) // so not each Put has to search
-		front, _ := firstKept(q.front(), keep, func(id ID) (bool, error) {
+		front, err := firstKept(q.front(), keep, func(id ID) (bool, error) {
 			stored, err := q.inside.Chain.BytesFrom(id)
 			return stored <= most, err
 		})
+		q.reportInexact("MaxBytes", err)
 		q.dropBefore(front)
 	}
 	q.keepFilesInLimit(context.Background())
@@ -50,16 +55,16 @@ func (q *Queue) expireInBackground() {
 	}
 }
 
-// expire drops the items that are older than MaxAge, and returns the time until the next one is. Next reports failed reads.
+// expire drops the items that are older than MaxAge, and returns the time until the next one is.
 func (q *Queue) expire() time.Duration {
 	wait := q.opts.MaxAge
 	end := q.log.LastLSN() + 1
 	dated, _ := firstKept(q.front(), end, func(id ID) (bool, error) { // an item from the future expires with a later one
-		put, err := q.timeFrom(id)
+		put, err := q.timeForLimit(id)
 		return time.Until(put) <= 0, err
 	})
-	front, _ := firstKept(dated, end, func(id ID) (bool, error) {
-		put, err := q.timeFrom(id)
+	front, err := firstKept(dated, end, func(id ID) (bool, error) {
+		put, err := q.timeForLimit(id)
 		if put.IsZero() {
 			return true, err
 		}
@@ -69,6 +74,7 @@ func (q *Queue) expire() time.Duration {
 		wait = min(wait, time.Until(put.Add(q.opts.MaxAge)))
 		return true, nil
 	})
+	q.reportInexact("MaxAge", err)
 	if front > dated {
 		q.dropBefore(front)
 	}

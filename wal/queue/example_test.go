@@ -16,6 +16,10 @@ import (
 func ship(ctx context.Context, c *queue.Consumer, send func(queue.Item) error) error {
 	for {
 		item, err := c.Next(ctx)
+		if errors.As(err, new(*queue.ReadError)) { // the queue has logged it, and goes on with later items
+			time.Sleep(time.Second)
+			continue
+		}
 		if err != nil {
 			return err
 		}

@@ -57,6 +57,25 @@ func (s items) timeFrom(id ID) (time.Time, error) {
 	return time.Time{}, nil
 }
 
+// timeNear is timeFrom, and also passes unreadable items. passed is the error of the first. It searches for their end, since
+// a whole backlog may lack its key. So put may be later than the time of the next readable item, and is never earlier.
+func (s items) timeNear(id ID) (put time.Time, passed, err error) {
+	put, err = s.timeFrom(id)
+	if !isUnreadable(err) {
+		return put, nil, err
+	}
+	passed = err
+	_, err = firstKept(endOfUnreadable(id, passed), s.log.LastLSN()+1, func(id ID) (bool, error) {
+		later, err := s.timeFrom(id)
+		if isUnreadable(err) {
+			return false, nil
+		}
+		put = later
+		return true, err
+	})
+	return put, passed, err
+}
+
 func damageIn(err error) *wal.CorruptError {
 	if err == nil {
 		return nil

@@ -42,7 +42,7 @@ func (l *ledger) export(now time.Time) *queuefmt.Ledger {
 		s.Pending = make([]queuefmt.Pending, len(c.pending))
 		for i, p := range c.pending {
 			s.Pending[i] = queuefmt.Pending{ID: p.id, Attempts: p.attempts}
-			if p.due.After(now) {
+			if c.isDelayed(p, now) {
 				s.Pending[i].Delay = p.due.Sub(now)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/queuefmt"
@@ -16,15 +17,19 @@ import (
 )
 
 // ledgerFile is the file LEDGER. Its two slots take turns, so a torn write leaves the ledger before it.
+//
+// The queue never writes into a bad sector of the file: the write may fail, and the next Open may not read it.
 type ledgerFile struct {
 	log      *source.Log
 	inForce  int  // the slot with the last ledger that was written, or queuefmt.NoSlot
 	prepared bool // the file has its full size, and is durable
+
+	holes []vfs.Hole // that the last read has met
 }
 
 func (f *ledgerFile) path() string { return filepath.Join(f.log.Dir, segment.LedgerName) }
 
-// read returns all bytes of the file. Missing ones are zero: a copy of the log has no such file.
+// read returns all bytes of the file. Missing ones are zero: a copy of the log has no such file. So are unreadable ones.
 func (f *ledgerFile) read() ([]byte, error) {
 	content := make([]byte, queuefmt.FileSize)
 	file, err := f.log.FS.Open(f.path(), vfs.ReadOnly)
@@ -35,10 +40,26 @@ func (f *ledgerFile) read() ([]byte, error) {
 		return nil, err
 	}
 	defer file.Close() // it was only read
-	if _, err := file.ReadAt(content, 0); err != nil && err != io.EOF {
+	_, holes, err := vfs.ReadAround(file, content, 0)
+	if err != nil && err != io.EOF {
 		return nil, err
 	}
+	f.holes = holes
 	return content, nil
+}
+
+// slotFor returns the slot for a ledger of that size, or NoSlot if both have a bad sector. If only the one in force is sound,
+// a torn write leaves the meta.
+func (f *ledgerFile) slotFor(size int) int {
+	next := (f.inForce + 1) % 2
+	for _, slot := range []int{next, 1 - next} {
+		off := int64(slot) * queuefmt.SlotSize
+		end := off + queuefmt.SlotHeaderSize + int64(size)
+		if !slices.ContainsFunc(f.holes, func(h vfs.Hole) bool { return h.Off < end && off < h.End }) {
+			return slot
+		}
+	}
+	return queuefmt.NoSlot
 }
 
 // prepare takes the file's space. It also writes the slots again, since a killed process may have left one that is not durable.
@@ -62,8 +83,11 @@ func (f *ledgerFile) write(meta, ledger []byte) error {
 	if err := f.log.Line.Ended(); err != nil {
 		return err
 	}
-	slot := (f.inForce + 1) % 2
 	err := f.prepare()
+	slot := f.slotFor(len(ledger))
+	if err == nil && slot == queuefmt.NoSlot {
+		err = f.holes[0].Err
+	}
 	if err == nil {
 		err = f.writeAt(queuefmt.EncodeSlot(meta, ledger), int64(slot)*queuefmt.SlotSize)
 	}
@@ -73,6 +97,8 @@ func (f *ledgerFile) write(meta, ledger []byte) error {
 		return nil
 	case vfs.IsNoSpace(err):
 		return fmt.Errorf("%w: %w", wal.ErrNoSpace, err)
+	case vfs.IsUnreadable(err): // to change a part of a page, the kernel reads it. The next try looks for new holes
+		f.prepared = false
 	}
 	return fmt.Errorf("%w: %w", wal.ErrNotReady, err)
 }
@@ -80,6 +106,7 @@ func (f *ledgerFile) write(meta, ledger []byte) error {
 // clear makes both slots invalid.
 func (f *ledgerFile) clear() error { return f.writeAt(make([]byte, queuefmt.FileSize), 0) }
 
+// writeAt leaves out the holes.
 func (f *ledgerFile) writeAt(b []byte, off int64) error {
 	file, err := f.log.FS.Open(f.path(), vfs.ReadWrite)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -93,8 +120,14 @@ func (f *ledgerFile) writeAt(b []byte, off int64) error {
 		return err
 	}
 	defer file.Close() // the sync reports lost writes
-	if _, err := file.WriteAt(b, off); err != nil {
-		return err
+	from, end := off, off+int64(len(b))
+	for _, hole := range append(slices.Clip(f.holes), vfs.Hole{Off: end}) {
+		if to := min(hole.Off, end); from < to {
+			if _, err := file.WriteAt(b[from-off:to-off], from); err != nil {
+				return err
+			}
+		}
+		from = max(from, hole.End)
 	}
 	return file.Sync()
 }
@@ -104,14 +137,14 @@ type found struct {
 	ledger
 	serial uint64
 	slot   int
-	last   ID   // of the log
-	stale  bool // a slot names items that the log has lost, so the ledger is that of the meta
+	last   ID // of the log
+	proved ID // the newest item that a ledger names. If the log has lost it, the ledger is that of the meta
 }
 
 // findLedger reads the meta, the file and the bounds, in that order. So beside a writer, the log has all items of the ledger.
-func (s items) findLedger() (f found, err error) {
+func (s items) findLedger(from *ledgerFile) (f found, err error) {
 	meta := s.log.Meta()
-	file, err := (&ledgerFile{log: s.inside}).read()
+	file, err := from.read()
 	if err != nil {
 		return f, fmt.Errorf("%w. Removing that file loses no item, and may repeat some", err)
 	}
@@ -120,8 +153,8 @@ func (s items) findLedger() (f found, err error) {
 	}
 	first, last := s.log.Bounds()
 	stored, slot, err := queuefmt.Newest(meta, file)
-	stale := err == nil && stored.Reach() > last
-	if stale {
+	proved := stored.Reach()
+	if err == nil && proved > last {
 		stored, slot, err = queuefmt.Newest(meta, nil)
 	}
 	switch {
@@ -131,5 +164,5 @@ func (s items) findLedger() (f found, err error) {
 		return f, fmt.Errorf("%w: a consumer has got item %d, but the log ends at %d. Another program has truncated it",
 			wal.ErrCorrupt, stored.Reach(), last)
 	}
-	return found{ledger: resume(stored, first, time.Now()), serial: stored.Serial, slot: slot, last: last, stale: stale}, nil
+	return found{ledger: resume(stored, first, time.Now()), serial: stored.Serial, slot: slot, last: last, proved: proved}, nil
 }

@@ -3,6 +3,7 @@ package queue
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -164,7 +165,21 @@ func (q *Queue) usageFrom(front ID) (stored int64, oldest time.Time, err error) 
 		stored, err = q.inside.Chain.BytesFrom(front)
 	}
 	if err == nil && q.opts.MaxAge > 0 && !q.expires() {
-		oldest, err = q.timeFrom(front)
+		oldest, err = q.timeForLimit(front)
 	}
 	return stored, oldest, err
+}
+
+// timeForLimit is timeNear. An unreadable item has the age of a later one, and none if there is no such item.
+func (q *Queue) timeForLimit(id ID) (time.Time, error) {
+	put, passed, err := q.timeNear(id)
+	q.reportInexact("MaxAge", passed)
+	return put, err
+}
+
+// reportInexact logs that a read for that limit has failed, unless err is nil or the queue itself has caused it.
+func (q *Queue) reportInexact(limit string, err error) {
+	if err != nil && !errors.Is(err, wal.ErrTruncated) && !q.isClosed() && q.reported.allows() {
+		q.logger.Warn("queue: cannot measure a limit exactly", "limit", limit, "err", err)
+	}
 }

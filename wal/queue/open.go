@@ -47,7 +47,7 @@ func open(dir string, o Options) (*Queue, error) {
 		_ = log.Close() // err is the one to report
 		return nil, err
 	}
-	q.reportUncounted()
+	q.reportLostSaves()
 	q.fillReserve()
 	q.wakeBackground() // a crash may have come between a save and its truncation
 	warnings := &warner{logger: q.logger, dropped: q.mu.dropped}
@@ -69,9 +69,9 @@ func (q *Queue) load() error {
 			return err
 		}
 	}
-	f, err := q.findLedger()
-	if err == nil && f.stale { // new items would make that slot count
-		err = s.file.clear()
+	f, err := q.findLedger(&s.file)
+	if err == nil && (f.proved > f.last || q.log.Recovery().EndUnknown) {
+		f, err = q.passLostEnd(f)
 	}
 	if err != nil {
 		return err
@@ -82,6 +82,9 @@ func (q *Queue) load() error {
 	}
 	s.front = f.front
 	s.serial = f.serial
+	if len(s.file.holes) > 0 { // a hidden slot may come back, and must not beat a later save
+		s.serial += 1 << 32
+	}
 	s.logged = f.slot == queuefmt.NoSlot
 	s.file.inForce = f.slot
 	if !s.logged { // a restart gives no new budget
@@ -97,14 +100,13 @@ func (q *Queue) load() error {
 	return nil
 }
 
-// reportUncounted logs the damage that no consumer will come to.
-func (q *Queue) reportUncounted() {
-	r := q.log.Recovery()
-	if r.EndUnknown {
-		q.logger.Error("queue: damage may have cost the newest items, and new ones get their IDs",
-			"last", r.Last, "damage", r.Passed)
+// reportLostSaves logs the trouble that no consumer will come to.
+func (q *Queue) reportLostSaves() {
+	if file := &q.saving.file; len(file.holes) > 0 {
+		q.logger.Error("queue: a bad sector may hide the last save, so items may come again. Close the queue, and remove the file",
+			"path", file.path(), "offset", file.holes[0].Off, "err", file.holes[0].Err)
 	}
-	if r.MetaUnknown {
+	if r := q.log.Recovery(); r.MetaUnknown {
 		q.logger.Warn("queue: damage may have cost the last save: items may come again, and a new consumer may be missing",
 			"damage", r.Passed)
 	}

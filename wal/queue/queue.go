@@ -29,6 +29,8 @@ type Queue struct {
 	freed   chain.Signal // fires when a consumer no longer needs an item
 	written chain.Signal // fires when the write of a Put has ended
 
+	reported throttle // of inexact limits
+
 	// The locks, in the order in which a goroutine may take them.
 	limiting turn // held by the Put that waits for room, or drops items
 	saving   struct {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -97,7 +98,8 @@ func (q *Queue) writeLedger(where place) error {
 	encoded := stored.Encode()
 
 	var err error
-	logged := wantsLog || s.metaUnsure || q.fitsBudget(stored.Front, len(encoded), acksEach)
+	logged := wantsLog || s.metaUnsure || q.fitsBudget(stored.Front, len(encoded), acksEach) ||
+		s.file.slotFor(len(encoded)) == queuefmt.NoSlot
 	if logged {
 		err = q.appendLedger(encoded, where)
 	}
@@ -107,6 +109,9 @@ func (q *Queue) writeLedger(where place) error {
 	}
 	if err != nil {
 		return err
+	}
+	if wantsLog && !logged { // so one bad sector cannot hide a new consumer
+		_ = s.file.write(q.log.Meta(), encoded) // the first copy is durable
 	}
 	s.saved = changes
 	s.front = stored.Front

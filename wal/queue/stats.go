@@ -36,14 +36,18 @@ type ConsumerStats struct {
 	Name string
 	Backlog
 	Lag     uint64 // items that it has not acknowledged
-	Pending int    // of those, the ones that it has got
+	Pending int    // of those, the ones that it has got, or cannot read
 	Delayed int    // of those, the ones whose delay after a Nack has not ended
 	Dropped uint64 // items that a limit or DropBefore has taken from it
-	Damaged uint64 // items that it could not read
+	Damaged uint64 // items that it could not read, and has given up
+
+	// These are zero in the result of [Inspect].
+	Unreadable int   // pending items whose last read has met a bad sector, or lacked the key
+	ReadErr    error // a *ReadError for them, which names the file
 }
 
-// Stats returns the state of the queue. It reads the oldest item of each consumer. If that fails, the error says why, and only
-// Oldest and Bytes may be missing from the result.
+// Stats returns the state of the queue. It reads the oldest item of each consumer or, if that is damaged or unreadable, a later
+// one. If that fails too, the error says why, and only Oldest and Bytes may be missing from the result.
 func (q *Queue) Stats() (Stats, error) {
 	for {
 		q.mu.Lock()
@@ -54,7 +58,13 @@ func (q *Queue) Stats() (Stats, error) {
 		s.Refused = q.usage.refused
 		s.Blocked = q.usage.waiting
 		q.usage.Unlock()
-		err := q.complete(&s)
+		err := q.complete(&s, func(id ID) (time.Time, error) {
+			put, passed, err := q.timeNear(id)
+			if put.IsZero() {
+				err = cmp.Or(err, passed)
+			}
+			return put, err
+		})
 		if err == nil || s.First >= q.log.FirstLSN() {
 			return s, err
 		}
@@ -63,6 +73,7 @@ func (q *Queue) Stats() (Stats, error) {
 
 // Inspect is [Queue.Stats] for the queue in dir, as of its last save. It opens the log read-only, so it works beside the
 // program that has the queue open. opts may be nil. If the log is no queue, the error is [wal.ErrOwned].
+// An unreadable oldest item is an error too, which comes with the rest of the result.
 func Inspect(dir string, opts *wal.Options) (Stats, error) {
 	o := *cmp.Or(opts, &wal.Options{})
 	o.ReadOnly = true
@@ -78,13 +89,14 @@ func Inspect(dir string, opts *wal.Options) (Stats, error) {
 	case !queuefmt.IsLedger(meta):
 		return Stats{}, fmt.Errorf("queue: %w: the log in %s is no queue", wal.ErrOwned, dir)
 	}
+	queue := itemsOf(log)
 	for {
-		f, err := itemsOf(log).findLedger()
+		f, err := queue.findLedger(&ledgerFile{log: queue.inside})
 		if err != nil {
 			return Stats{}, fmt.Errorf("queue: %s: %w", dir, err)
 		}
 		s := f.stats(f.last, time.Now())
-		err = itemsOf(log).complete(&s)
+		err = queue.complete(&s, queue.timeFrom)
 		if err == nil || s.First >= log.FirstLSN() {
 			return s, err
 		}
@@ -95,9 +107,9 @@ func (l *ledger) stats(last ID, now time.Time) Stats {
 	s := Stats{Backlog: Backlog{First: l.front}, Last: last, Dropped: l.dropped}
 	for _, c := range l.cursors {
 		one := ConsumerStats{Name: c.name, Backlog: Backlog{First: c.oldest()}, Lag: c.lag(last), Pending: len(c.pending),
-			Dropped: c.dropped, Damaged: c.damaged}
+			Dropped: c.dropped, Damaged: c.damaged, Unreadable: len(c.unreadable), ReadErr: c.readErr()}
 		for _, p := range c.pending {
-			if p.due.After(now) {
+			if c.isDelayed(p, now) {
 				one.Delayed++
 			}
 		}
@@ -107,7 +119,7 @@ func (l *ledger) stats(last ID, now time.Time) Stats {
 }
 
 // complete fills the fields that need reads, and returns the first error.
-func (s items) complete(stats *Stats) (err error) {
+func (s items) complete(stats *Stats, timeOf func(ID) (time.Time, error)) (err error) {
 	backlogs := []*Backlog{&stats.Backlog}
 	for i := range stats.Consumers {
 		backlogs = append(backlogs, &stats.Consumers[i].Backlog)
@@ -123,7 +135,7 @@ func (s items) complete(stats *Stats) (err error) {
 		}
 		var sizeErr, timeErr error
 		b.Bytes, sizeErr = s.inside.Chain.BytesFrom(b.First)
-		b.Oldest, timeErr = s.timeFrom(b.First)
+		b.Oldest, timeErr = timeOf(b.First)
 		err = cmp.Or(err, timeErr, sizeErr)
 	}
 	return err
