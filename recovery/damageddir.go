@@ -80,10 +80,11 @@ func (d *damagedDir) look(name string) *damagedFile {
 		f.size = info.Size
 	}
 	if err == nil {
-		holes := &holeReader{file: file}
+		holes := newHoleReader(file, f.Path)
 		f.ReaderAt = holes
-		err = f.readHeader()
-		err = cmp.Or(holes.err, err)
+		if err = f.readHeader(); err != nil {
+			err = cmp.Or(f.readUnreadable(holes), err)
+		}
 	}
 	f.err = err
 	f.ReaderAt = nil
@@ -137,6 +138,17 @@ func (d *damagedDir) arrange() {
 	if n := len(d.files); n > 0 && d.front.First == 0 && d.files[0].err != nil && !d.files[0].named {
 		d.files = d.files[1:] // a truncation may have dropped it: without FRONT nothing says that it is missing
 	}
+}
+
+// neverBegun reports whether the log provably has written no group to f, although a part of it may be unreadable.
+func (d *damagedDir) neverBegun(f *damagedFile) bool {
+	isReady := f.known && !f.opens && d.front.Ready != 0 && f.Header.Salt == d.front.Ready
+	return d.front.First != 0 && f.id > d.front.Newest && f.pin == nil && (isReady || !f.known && f.blank)
+}
+
+// isClosedAt reports whether FRONT says that only the mark of Close follows off in f.
+func (d *damagedDir) isClosedAt(f *damagedFile, off int64) bool {
+	return f.pin == nil && f.id == d.front.Trimmed && off >= d.front.Length-max(segment.GroupHeaderSize, f.Header.Unit)
 }
 
 // ids yields the ids of the files. A file that gets its header back may get another id with it.

@@ -17,6 +17,7 @@ type damagedFile struct {
 	named bool   // its name is that of the segment
 	known bool   // the header is, or what it had was found elsewhere
 	opens bool   // its first group verifies, so First is known
+	blank bool   // there are readable zeros in place of its first group
 	torn  bool   // a crash may have interrupted the first write to it, or to an earlier segment
 	err   error  // why nothing can be read from it; nil: something may
 
@@ -46,6 +47,19 @@ func (f *damagedFile) readHeader() error {
 	return nil
 }
 
+// readUnreadable notes what a hole in the header means. It returns the error of that hole, or nil.
+func (f *damagedFile) readUnreadable(holes *holeReader) error {
+	err := holes.errorIn(0, segment.HeaderSize)
+	if err == nil {
+		return nil
+	}
+	var group [segment.GroupHeaderSize]byte
+	_, readErr := holes.ReadAt(group[:], segment.HeaderSize)
+	isRead := readErr == nil && holes.errorIn(segment.HeaderSize, segment.HeaderSize+segment.GroupHeaderSize) == nil
+	f.blank = isRead && group == [segment.GroupHeaderSize]byte{}
+	return err
+}
+
 // lostHeader reports whether f has no valid header, but may have records.
 func (f *damagedFile) lostHeader() bool { return !f.known && f.size > segment.HeaderSize }
 
@@ -67,7 +81,7 @@ func (d *damagedDir) reading(f *damagedFile, do func()) {
 		return
 	}
 	defer file.Close()
-	f.ReaderAt = &holeReader{file: file}
+	f.ReaderAt = newHoleReader(file, f.Path)
 	defer func() { f.ReaderAt = nil }()
 	do()
 }

@@ -1,45 +1,43 @@
 package recovery
 
 import (
-	"errors"
 	"io"
-	"syscall"
+	"slices"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
 )
 
 // holeReader reads a file, and zeros where the disk cannot.
 type holeReader struct {
-	file io.ReaderAt
-	err  error // the first error that it has hidden
+	file  io.ReaderAt
+	path  string
+	holes []vfs.Hole // in any order; they may overlap
 }
 
-const holeSize = 4 << 10 // what a disk fails to read at once, in bytes
+func newHoleReader(file io.ReaderAt, path string) *holeReader {
+	h := &holeReader{file: file, path: path}
+	if zeroed, ok := file.(vfs.Zeroed); ok {
+		h.holes = slices.Clone(zeroed.Holes())
+	}
+	return h
+}
 
 // ReadAt implements [io.ReaderAt].
 func (h *holeReader) ReadAt(p []byte, off int64) (int, error) {
-	n, err := h.file.ReadAt(p, off)
-	if !errors.Is(err, syscall.EIO) {
-		return n, err
-	}
-	if h.err == nil {
-		h.err = err
-	}
-	for n < len(p) {
-		end := min(len(p), n+holeSize-int(off+int64(n))%holeSize)
-		got, err := h.file.ReadAt(p[n:end], off+int64(n))
-		if err == io.EOF {
-			return n + got, err
-		}
-		if err != nil {
-			clear(p[n+got : end])
-		}
-		n = end
-	}
-	return n, nil
+	n, holes, err := vfs.ReadAround(h.file, p, off)
+	h.holes = append(h.holes, holes...)
+	return n, err
 }
 
-// takeError returns the error that was hidden since the last call.
-func (h *holeReader) takeError() error {
-	err := h.err
-	h.err = nil
-	return err
+// errorIn returns the error of the first byte in [off, end) that is known to be unreadable, or nil.
+func (h *holeReader) errorIn(off, end int64) error {
+	var first error
+	for _, hole := range h.holes {
+		if at := max(off, hole.Off); at < min(end, hole.End) {
+			first = &segment.UnreadableError{Path: h.path, Offset: at, Err: hole.Err}
+			end = at
+		}
+	}
+	return first
 }

@@ -182,12 +182,16 @@ func (m *mender) seals() {
 			continue
 		}
 		m.opened(f, func() error {
-			var bad *segment.CorruptError
-			if !errors.As(f.VerifySeal(f.pin.Length, f.size), &bad) {
+			isHidden := newHoleReader(f.ReaderAt, f.Path).errorIn(f.pin.Length, f.size) != nil
+			bad := &segment.CorruptError{Reason: "the seal cannot be read"}
+			isDamaged := errors.As(f.VerifySeal(f.pin.Length, f.size), &bad)
+			if !isDamaged && !isHidden {
 				return nil
 			}
 			off, b, err := f.EncodeSeal(*f.pin, segment.Pin{ID: next.id, Salt: next.Header.Salt}, next.First.Time)
-			if err == nil && !sealIsUnfinished(off+int64(len(b)), f.size) && f.scansTo(f.pin) {
+			end := off + int64(len(b))
+			hadSeal := end == f.size || isDamaged && !sealIsUnfinished(end, f.size)
+			if err == nil && hadSeal && f.scansTo(f.pin) {
 				m.add(Repair{Path: f.Path, Offset: off, Damage: bad.Reason, Action: "write the seal again", write: b})
 			}
 			return err

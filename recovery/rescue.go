@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"io/fs"
 	"iter"
@@ -34,7 +33,7 @@ type Piece struct {
 
 	Path   string // the file
 	Offset int64  // in bytes
-	Why    error  // of a gap: a [segment.CorruptError], or the error of a file that cannot be read
+	Why    error  // of a gap: a [segment.CorruptError], a [segment.UnreadableError], or the error of a file that cannot be opened
 }
 
 // Unknown is the last LSN of a gap at the end of the log, if nothing says how many records it had.
@@ -46,7 +45,8 @@ const Unknown = LSN(math.MaxUint64)
 // not by their names.
 //
 // Rescue also returns the whole records after a torn write, which a recovery cuts off. If the
-// opening of a segment is lost, records that a truncation had dropped may be back.
+// opening of a segment is lost, records that a truncation had dropped may be back. Bytes that the disk
+// cannot read are a gap if they may have a record or the newest meta. They never count as the end of the log.
 //
 // If cfg.Live is set, a writer may be at work. Rescue then returns the log about as it was at the
 // beginning. Records that the writer drops meanwhile may be in a gap, or be left out without one.
@@ -64,7 +64,7 @@ func Rescue(cfg Config) iter.Seq2[Piece, error] {
 			yield(Piece{}, err)
 			return
 		}
-		r := &rescuer{cfg: cfg, next: d.first}
+		r := &rescuer{cfg: cfg, dir: d, next: d.first}
 		r.yield = func(p Piece) { r.stopped = r.stopped || !yield(p, nil) }
 		for _, f := range d.files {
 			r.below = f.below
@@ -83,6 +83,7 @@ func Rescue(cfg Config) iter.Seq2[Piece, error] {
 // rescuer is the state of a [Rescue].
 type rescuer struct {
 	cfg     Config
+	dir     *damagedDir
 	yield   func(Piece)
 	stopped bool // the caller wants no more, or the rest is newer than the Rescue
 	scan    segment.Scanner
@@ -97,6 +98,10 @@ type rescuer struct {
 	more    bool          // of the last piece
 	why     error         // the damage since the last piece; nil: there was none
 	at      Piece         // where that is
+
+	// If why is a read error.
+	hidesMeta bool // nothing ends its segment, so it may hide the newest meta
+	hidesEnd  bool // nothing verifies after it, and it may hide further groups
 }
 
 // read yields the pieces in f.
@@ -105,6 +110,9 @@ func (r *rescuer) read(f *damagedFile) {
 		return
 	}
 	file, err := vfs.File(nil), f.err
+	if errors.Is(err, segment.ErrUnreadable) && r.dir.neverBegun(f) {
+		return
+	}
 	if err == nil {
 		file, err = r.cfg.FS.Open(f.Path, vfs.ReadOnly)
 	}
@@ -114,10 +122,11 @@ func (r *rescuer) read(f *damagedFile) {
 	if err != nil {
 		r.used, f.err = true, err
 		r.damaged(f.Path, 0, err)
+		r.hidesMeta = f.pin == nil && errors.Is(err, segment.ErrUnreadable)
 		return
 	}
 	defer file.Close()
-	holes := &holeReader{file: file}
+	holes := newHoleReader(file, f.Path)
 	f.ReaderAt = holes
 	limit, end := f.size, LSN(0)
 	if f.pin != nil {
@@ -189,6 +198,9 @@ func (r *rescuer) resume(f *damagedFile, holes *holeReader) bool {
 	_, inGroup := r.scan.GroupEnd()
 	stop, blank, before := r.scan.Stop(), !inGroup && r.scan.Blank(), r.scan
 	on := r.scan.Resume()
+	if hole := r.holeAt(f, holes, stop.Off, blank, on); hole != nil {
+		return r.passHole(f, holes, hole, &before, on)
+	}
 	if blank && !on {
 		if f.pin != nil && wasDurable(stop.Off, f.pin.Durable) {
 			r.damaged(f.Path, stop.Off, ErrUnwritten)
@@ -201,16 +213,47 @@ func (r *rescuer) resume(f *damagedFile, holes *holeReader) bool {
 			return true
 		}
 	}
-	r.damaged(f.Path, stop.Off, cmp.Or(holes.takeError(), stop.Err))
+	r.damaged(f.Path, stop.Off, stop.Err)
 	if on && r.scan.NextLSN() != 0 {
 		r.reach(r.scan.NextLSN())
 	}
 	return on
 }
 
-// damaged notes damage. The next piece shows what is lost with it.
+// holeAt returns the read error that may have stopped the scan at off, or nil. on says that the scan has gone on since.
+func (r *rescuer) holeAt(f *damagedFile, holes *holeReader, off int64, blank, on bool) error {
+	switch {
+	case on:
+		return holes.errorIn(off, r.scan.Off())
+	case r.dir.neverBegun(f), r.dir.isClosedAt(f, off):
+		return nil
+	case blank && (f.pin == nil || !wasDurable(off, f.pin.Durable)):
+		return holes.errorIn(off, min(off+segment.GroupHeaderSize, f.limit(f.pin)))
+	}
+	return holes.errorIn(off, f.limit(f.pin))
+}
+
+// passHole is resume for a read error. before is the scan as it had stopped.
+func (r *rescuer) passHole(f *damagedFile, holes *holeReader, hole error, before *segment.Scanner, on bool) bool {
+	r.used = true
+	r.damaged(f.Path, before.Stop().Off, hole)
+	end, inGroup := before.GroupEnd()
+	isLast := inGroup && (r.dir.isClosedAt(f, end) || holes.errorIn(end, f.size) == nil)
+	r.hidesMeta = f.pin == nil
+	r.hidesEnd = f.pin == nil && !on && !isLast
+	if on && r.scan.NextLSN() != 0 {
+		r.reach(r.scan.NextLSN())
+	}
+	return on
+}
+
+// damaged notes damage. The next piece shows what is lost with it. Each file with a read error gets a gap of its own.
 func (r *rescuer) damaged(path string, off int64, err error) {
-	if r.why == nil {
+	isHole := errors.Is(err, segment.ErrUnreadable)
+	if isHole && r.why != nil && r.at.Path != path && r.next != 0 {
+		r.gap(r.next - 1)
+	}
+	if r.why == nil || isHole && !errors.Is(r.why, segment.ErrUnreadable) {
 		r.why, r.at = err, Piece{Path: path, Offset: off}
 	}
 }
@@ -224,8 +267,8 @@ func (r *rescuer) reach(lsn LSN) {
 	if r.next == 0 {
 		r.next = lsn
 	}
-	if lsn > r.next || lsn == r.next && r.why != nil {
-		r.gap(lsn - 1)
+	if lsn > r.next || r.why != nil && (lsn == r.next || r.hidesMeta) {
+		r.gap(max(lsn, r.next) - 1)
 	}
 	r.why = nil
 }
@@ -241,6 +284,8 @@ func (r *rescuer) gap(last LSN) {
 		p.Why = errNoTrace
 	}
 	r.yield(p)
+	r.hidesMeta = false
+	r.hidesEnd = false
 	r.meta = nil                                                           // another one may be lost there, so the next one counts even if it is the same
 	r.next, r.why, r.more, r.at = max(r.next, last+1), nil, false, Piece{} // Unknown+1 is 0
 }
@@ -288,9 +333,13 @@ func (r *rescuer) end(d *damagedDir) {
 	isSealed, isCut := d.endOf(r.group)
 	switch {
 	case (isSealed || isCut) && d.hasBegun(segment.Name(d.last.id+1)): // the log goes on there
+	case r.hidesEnd:
+		r.gap(Unknown)
 	case r.claimed >= max(r.next, 1) && !isCut:
 		r.gap(r.claimed)
 	case r.more, isSealed, isCut:
 		r.gap(Unknown)
+	case r.hidesMeta:
+		r.gap(r.next - 1)
 	}
 }

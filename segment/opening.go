@@ -91,6 +91,28 @@ func decodeOpening(b []byte, id uint64, base LSN) (o Opening, ok bool) {
 		HeaderSize <= p.Durable && p.Durable <= p.Length && p.Length <= maxSegmentBytes
 }
 
+// EncodeOpening returns the bytes from [HeaderSize] on of an opening group without records. meta is stored with the
+// codec c, and may be nil. A repair puts such a group in the place of a lost one.
+func (h Header) EncodeOpening(o Opening, meta []byte, c Codec, base LSN) []byte {
+	w := &Writer{head: h, off: HeaderSize, synced: HeaderSize, chain: o.Prev.Chain, base: base, next: base}
+	b := o.drafts(meta, c, false)
+	g := Group{Kind: KindOpening}
+	w.finishGroup(&g, b, nil)
+	return append(b, zeros[:g.Length-int64(len(b))]...)
+}
+
+// drafts returns the opening and the meta, after room for the header of their group.
+func (o Opening) drafts(meta []byte, c Codec, joined bool) []byte {
+	head := make([]byte, GroupHeaderSize, 512+len(meta))
+	head = AppendDraft(head, typeOpening, meta != nil || joined, o.encode())
+	if meta != nil {
+		at := len(head)
+		head = AppendDraft(head, TypeMeta, joined, meta)
+		SetCodec(head[at:], c)
+	}
+	return head
+}
+
 // Seal is the content of the seal of a segment. Section 6.
 type Seal struct {
 	Length   int64

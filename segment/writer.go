@@ -89,14 +89,7 @@ func (w *Writer) Open(o Opening, meta []byte, base LSN, drafts []byte, joined bo
 
 // OpenEncoded is [Writer.Open] for a meta that is stored with the codec c.
 func (w *Writer) OpenEncoded(o Opening, meta []byte, c Codec, base LSN, drafts []byte, joined bool) error {
-	head := make([]byte, GroupHeaderSize, 512+len(meta))
-	data := o.encode()
-	head = AppendDraft(head, typeOpening, meta != nil || joined, data)
-	if meta != nil {
-		at := len(head)
-		head = AppendDraft(head, TypeMeta, joined, meta)
-		SetCodec(head[at:], c)
-	}
+	head := o.drafts(meta, c, joined)
 	w.chain, w.base, w.next = o.Prev.Chain, base, base
 	step := int64(len(head))
 	for at, more := GroupHeaderSize, joined; more && Type(drafts[at+frmType]) != TypeRecord; {

@@ -407,7 +407,7 @@ func (c *Options) check() error {
 		return fmt.Errorf("wal: Options.Recovery is %d, want Strict, Paranoid or PointInTime", c.Recovery)
 	case c.PassDamage && c.Recovery != Strict:
 		return fmt.Errorf("wal: Options.Recovery is %d, want Strict with Options.PassDamage", c.Recovery)
-	case c.PassDamage && caller != kind.Plain && caller.OnDamage != kind.Passes:
+	case c.PassDamage && caller != kind.Plain && caller.OnDamage != kind.Passes && owner.Granted(&c.ownerPass)&owner.Tool == 0:
 		return fmt.Errorf("wal: Options.PassDamage is set, but %s needs all its records", caller.Name)
 	}
 	return nil

@@ -102,7 +102,10 @@ func runRepair(ctx context.Context, out printer, log content.Log, o repair.Optio
 		return exitError, err
 	}
 	exit := exitCorrupt
-	if result.Whole || result.Accepted {
+	switch {
+	case result.ReadErr:
+		exit = exitError
+	case result.Whole, result.Accepted:
 		exit = exitSound
 	}
 	return exit, out.put(repairedLine(result))

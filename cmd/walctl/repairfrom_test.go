@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -274,20 +273,6 @@ func TestOldCopyDoesNotHideALoss(t *testing.T) {
 		require.Equal(t, exitCorrupt, r.exit, r.out)
 		require.Contains(t, r.out, says)
 	}
-}
-
-func TestUnreadableFileDoesNotStopARepairFromACopy(t *testing.T) {
-	fsys := withBackup(t)
-	zero(t, fsys, path(1), 4370, 4390)
-	bad := vfs.Wrap(fsys, func(c vfs.Call, do func(int) (int, error)) (int, error) {
-		if c.Op == vfs.ReadAt && withSlashes(c.Name) == withSlashes(path(2)) && c.Off <= 4400 && c.Off+c.Size > 4400 {
-			return 0, syscall.EIO
-		}
-		return do(int(c.Size))
-	})
-	require.Contains(t, repairFrom(t, bad, copyOfLog).out, "move it out of the directory")
-	remove(t, fsys, path(2))
-	require.Zero(t, repairFrom(t, fsys, copyOfLog).exit)
 }
 
 func TestCrashDuringARepairFromACopyLosesNothing(t *testing.T) {

@@ -75,6 +75,11 @@ func damageOf(p recovery.Piece) damageLine {
 	if p.Last != recovery.Unknown {
 		d.Last = &p.Last
 	}
+	var hole *segment.UnreadableError
+	if errors.As(p.Why, &hole) {
+		d.Damage = words.Reason(hole)
+		d.Offset = hole.Offset
+	}
 	var at *segment.CorruptError
 	if errors.As(p.Why, &at) {
 		d.Damage = at.Reason

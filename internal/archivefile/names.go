@@ -34,3 +34,15 @@ func BeginGivingUp(fsys vfs.FS, dir string) error {
 	}
 	return fsys.SyncDir(dir)
 }
+
+// EndGivingUp durably removes the mark of [BeginGivingUp], if it is there.
+func EndGivingUp(fsys vfs.FS, dir string) error {
+	err := fsys.Remove(filepath.Join(dir, GivingUp))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return fsys.SyncDir(dir)
+}

@@ -142,15 +142,14 @@ func HasState(meta []byte) bool {
 	return k.hasState != nil && k.hasState(meta)
 }
 
-// ErrNoMeta is an error of [Kind.Check].
-var ErrNoMeta = errors.New("the log lacks its meta")
+var errNoMeta = errors.New("the log lacks its meta")
 
 // Check returns an error if the owner refuses a log that has that meta, and the records first to last. It has no
 // error for a newer format, which only a newer version can judge.
 func (k *Kind) Check(meta []byte, first, last segment.LSN) error {
 	switch {
 	case k != Plain && !k.isMeta(meta):
-		return ErrNoMeta
+		return errNoMeta
 	case k.check == nil:
 		return nil
 	}
@@ -159,6 +158,9 @@ func (k *Kind) Check(meta []byte, first, last segment.LSN) error {
 
 // Check is [Kind.Check] for the kind that the meta has.
 func Check(meta []byte, first, last segment.LSN) error { return Of(meta).Check(meta, first, last) }
+
+// LivesWithGaps reports whether the owner can go on with a log that lacks records between others.
+func (k *Kind) LivesWithGaps() bool { return k == Plain || k.KeepsLSNs() }
 
 // KeepsLSNs reports whether the owner finds its records by their LSNs, and takes an empty one for a damaged one.
 func (k *Kind) KeepsLSNs() bool { return k.HasStreams || k.OnDamage == Passes }

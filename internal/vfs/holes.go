@@ -24,6 +24,9 @@ type Hole struct {
 	Err      error // of the first read that has failed there
 }
 
+// Zeroed is a file that returns zeros, and no error, for the bytes that the disk cannot read.
+type Zeroed interface{ Holes() []Hole }
+
 // A kernel fails whole pages, and a disk whole sectors. In bytes.
 const (
 	holePage   = 4 << 10

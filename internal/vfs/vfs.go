@@ -124,6 +124,9 @@ type private interface {
 	realPath(path string) string
 	knowsJournals() bool
 
+	// copyAccess implements [CopyAccess].
+	copyAccess(from, to string) error
+
 	sealed()
 }
 

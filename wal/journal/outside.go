@@ -58,7 +58,8 @@ func (o *Outside) Err() error { return o.journals.Err() }
 func (o *Outside) Close() error { return o.journals.Close() }
 
 // Drop is [Journal.Drop] for the journal above dir. If logs in or below dir are separated from their
-// journal, Drop also lets them open without it. They may then need a repair.
+// journal, Drop also lets them open without it. They may then need a repair. Each log that loses records is marked
+// as restored: see wal.Options.RefuseRestored.
 //
 // It reports whether there was anything to give up. While the owner of
 // the journal runs, the error is [wal.ErrLocked].

@@ -74,16 +74,7 @@ func (d Dir) end() error {
 	return segment.CreateFront(d.FS, d.Path, filepath.Join(d.Path, segment.FrontName), front)
 }
 
-func (d Dir) endGivingUp() error {
-	err := d.FS.Remove(filepath.Join(d.Path, archivefile.GivingUp))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	return d.FS.SyncDir(d.Path)
-}
+func (d Dir) endGivingUp() error { return archivefile.EndGivingUp(d.FS, d.Path) }
 
 // note makes a durable note of a restore that names no archive. It keeps a note that is there, unless a crash has left it empty.
 func (d Dir) note() error {

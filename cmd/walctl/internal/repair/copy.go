@@ -51,7 +51,7 @@ func (c *copier) repair(ctx context.Context) error {
 	if err != nil || len(others) > 0 && isRename(others[0]) {
 		return err // a file with a wrong name looks damaged, so the renames come first
 	}
-	s, err := logdir.Dir{FS: c.source.FS, Path: c.target.Path}.Survey()
+	s, err := c.target.Survey()
 	if err != nil {
 		return err
 	}
@@ -90,10 +90,10 @@ func (c *copier) repair(ctx context.Context) error {
 // rulesOut reports whether r must be left out. In a dry run, the copy would have repaired the file. And a write
 // to a hard link would change the copy: rulesOut notes that this damage is left.
 func (c *copier) rulesOut(r recovery.Repair) bool {
-	if c.target.dryRun && c.taken[r.Path] {
+	if c.target.dryRun && c.taken[r.Path] && !c.target.drafts.Has(r.Path) {
 		return true
 	}
-	if filepath.Ext(r.Path) != segment.Ext || isRename(r) {
+	if filepath.Ext(r.Path) != segment.Ext || isRename(r) || c.target.drafts.Has(r.Path) {
 		return false
 	}
 	log := openPairFile(c.source.FS, r.Path)

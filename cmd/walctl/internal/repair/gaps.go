@@ -177,7 +177,11 @@ func (p *pair) take(src io.ReaderAt, from, to int64, action string) error {
 	if from == to {
 		return nil
 	}
-	if !p.target.dryRun {
+	if p.target.drafts.Has(p.log.Path) {
+		if err := p.writeDraft(src, from, to); err != nil {
+			return err
+		}
+	} else if !p.target.dryRun {
 		file, err := p.target.FS.Open(p.log.Path, vfs.ReadWrite)
 		if errors.Is(err, fs.ErrNotExist) {
 			file, err = p.target.FS.Create(p.log.Path)
@@ -203,6 +207,12 @@ func (p *pair) take(src io.ReaderAt, from, to int64, action string) error {
 	p.hasTaken = true
 	damage = fmt.Sprintf("%d bytes %s", to-from, damage)
 	return p.target.announce(Change{Path: p.log.Path, Offset: from, Damage: damage, Action: action})
+}
+
+// writeDraft copies the bytes [from, to) of src to the draft of the segment.
+func (p *pair) writeDraft(src io.ReaderAt, from, to int64) error {
+	_, err := io.CopyN(io.NewOffsetWriter(p.log.file, from), io.NewSectionReader(src, from, to-from), to-from)
+	return err
 }
 
 // write copies the bytes [from, to) of src to file, and syncs it. It saves the old bytes first, and

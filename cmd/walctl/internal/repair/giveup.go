@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
@@ -14,6 +15,7 @@ import (
 	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -40,7 +42,7 @@ func (r *repairer) giveUp(ctx context.Context) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if err := r.checkLoss(loss, accepted); err != nil {
+	if err := checkLoss(r.log, loss, accepted, r.opts); err != nil {
 		return Result{}, fmt.Errorf("repair: no record was given up: %w", err)
 	}
 	o := wal.Options{FS: r.log.FS, MustExist: true, Recovery: wal.PointInTime, ReuseLSNs: r.opts.ReuseLSNs, Codec: keyring.AsStored}
@@ -53,8 +55,10 @@ func (r *repairer) giveUp(ctx context.Context) (Result, error) {
 		result.Advice = append(result.Advice, timelineAdvice)
 	}
 	wasRestored := r.log.IsRestored()
-	err = r.log.GiveUp(func() error {
-		if err := r.markDependents(loss.Kind); err != nil {
+	var marked []string
+	err = r.log.GiveUp(func() (err error) {
+		marked, err = r.markDependents(loss.Kind)
+		if err != nil {
 			return err
 		}
 		log, err := wal.Open(r.log.Path, &o)
@@ -64,27 +68,37 @@ func (r *repairer) giveUp(ctx context.Context) (Result, error) {
 		result.Summary = summaryOf(log)
 		return log.Close()
 	})
-	if err != nil && !wasRestored && r.isUnchanged(plan) { // a copy may still repair it
+	if err == nil || !r.isUnchanged(plan) {
+		return result, err
+	}
+	for _, dir := range marked { // a copy may still repair the log
+		err = errors.Join(err, archivefile.EndGivingUp(r.log.FS, dir))
+	}
+	if !wasRestored {
 		err = errors.Join(err, r.log.KeepAll())
 	}
 	return result, err
 }
 
-// markDependents marks the logs that lose records together with this one.
-func (r *repairer) markDependents(k *kind.Kind) error {
+// markDependents marks the logs that lose records together with this one. It returns those that had no mark, also
+// after an error.
+func (r *repairer) markDependents(k *kind.Kind) (marked []string, err error) {
 	if k.Dependents == nil {
-		return nil
+		return nil, nil
 	}
 	dir, err := r.log.FS.Abs(r.log.Path)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, log := range k.Dependents(r.log.FS, dir) {
+		if !vfs.HasFile(r.log.FS, filepath.Join(log, archivefile.GivingUp)) {
+			marked = append(marked, log)
+		}
 		if err := archivefile.BeginGivingUp(r.log.FS, log); err != nil {
-			return err
+			return marked, err
 		}
 	}
-	return nil
+	return marked, nil
 }
 
 // isUnchanged reports whether the log still has the damage and the segments of before.
@@ -94,17 +108,17 @@ func (r *repairer) isUnchanged(before *recovery.Plan) bool {
 }
 
 // checkLoss returns an error unless the operator has named the loss, and the owner opens what is left.
-func (r *repairer) checkLoss(loss verify.Loss, accepted verify.Range) error {
+func checkLoss(log content.Log, loss verify.Loss, accepted verify.Range, o Options) error {
 	refusal := loss.EndRefusal()
 	switch {
 	case refusal != nil:
 		return fmt.Errorf("%s has %s: %s. %s, or see what walctl verify says",
-			r.log.Path, loss.Kind.Name, words.Plain(refusal), loss.Kind.Restore)
+			log.Path, loss.Kind.Name, words.Plain(refusal), loss.Kind.Restore)
 	case accepted != loss.Range:
-		return fmt.Errorf("-accept-loss is %s, but the recovery would give up %s", r.opts.AcceptLoss, loss.Range)
-	case r.opts.DropAll && accepted.Last == recovery.Unknown:
+		return fmt.Errorf("-accept-loss is %s, but the recovery would give up %s", o.AcceptLoss, loss.Range)
+	case o.DropAll && accepted.Last == recovery.Unknown:
 		return errors.New("-drop-all: nothing says which LSN was the last one; use -reuse-lsns")
-	case r.opts.DropAll && loss.DropAllRefusal() != nil:
+	case o.DropAll && loss.DropAllRefusal() != nil:
 		return fmt.Errorf("-drop-all would delete records that %s needs; use -reuse-lsns", loss.Kind.Name)
 	}
 	return nil

@@ -7,8 +7,10 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/draft"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -17,17 +19,21 @@ import (
 
 // target is the directory that is being repaired, and the account of the changes to it.
 type target struct {
-	logdir.Dir // its file system holds the lock, except in a dry run
+	logdir.Dir            // its file system is drafts
+	drafts     *draft.Dir // on a file system that holds the lock, except in a dry run
 	dryRun     bool
 	onChange   func(Change) error
 
 	changes int
+	drafted map[string][]Change // by path: those that are only in a draft so far
 	saved   savedFile
+	sectors sectors
 }
 
-// repairLossless makes all repairs that lose nothing. When it returns, the log is unlocked again.
-func repairLossless(ctx context.Context, dir logdir.Dir, o Options) (*target, error) {
-	t := &target{Dir: dir, dryRun: o.DryRun, onChange: o.OnChange}
+// repairLocked makes all repairs that lose nothing, and deals with bad sectors. When it returns, the log is unlocked again.
+func (r *repairer) repairLocked(ctx context.Context) (*target, error) {
+	dir, o := r.log.Dir, r.opts
+	t := &target{Dir: dir, dryRun: o.DryRun, onChange: o.OnChange, drafted: map[string][]Change{}}
 	var from *copier
 	if o.From != "" {
 		from = &copier{target: t, source: logdir.Dir{FS: dir.FS, Path: o.From}}
@@ -36,7 +42,16 @@ func repairLossless(ctx context.Context, dir logdir.Dir, o Options) (*target, er
 	if err != nil {
 		return nil, err
 	}
-	err = repairInPasses(ctx, t, from, o.Search)
+	err = t.findSectors(ctx)
+	if err == nil && !t.sectors.found {
+		err = r.checkWithoutSectors()
+	}
+	if err == nil {
+		err = repairInPasses(ctx, t, from, o.Search)
+	}
+	if err == nil {
+		err = t.replaceFiles(ctx, r.log, o)
+	}
 	err = errors.Join(err, t.saved.close(), unlock())
 	if err != nil || from == nil {
 		return t, err
@@ -107,16 +122,34 @@ func (t *target) apply(ctx context.Context, r recovery.Repair) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if !t.dryRun {
-		if err := r.Apply(t.config(), t.saved.save); err != nil {
+	c := Change{Damage: r.Damage, Path: r.Path, Offset: r.Offset, Action: r.Action}
+	save := t.saved.save
+	if t.drafts.Has(r.Path) {
+		c.Damage = words.Reason(t.drafts.Error(r.Path))
+		save = func(string, int64, []byte) error { return nil } // the old file stays
+	}
+	onlyDraft := t.drafts.Has(r.Path) && filepath.Ext(r.Path) == segment.Ext && !isRename(r)
+	if !t.dryRun || onlyDraft {
+		if err := r.Apply(t.config(), save); err != nil {
 			return fmt.Errorf("repair: %s: %w", r, err)
 		}
 	}
-	return t.announce(Change{Damage: r.Damage, Path: r.Path, Offset: r.Offset, Action: r.Action})
+	return t.announce(c)
 }
 
-// announce counts a change, and passes it to the caller of Run.
+// announce reports a change. For a draft, it does so when that replaces its file.
 func (t *target) announce(c Change) error {
+	if !t.drafts.Has(c.Path) {
+		return t.report(c)
+	}
+	if !slices.Contains(t.drafted[c.Path], c) {
+		t.drafted[c.Path] = append(t.drafted[c.Path], c)
+	}
+	return nil
+}
+
+// report counts a change, and passes it to the caller of Run.
+func (t *target) report(c Change) error {
 	t.changes++
 	c.Done = !t.dryRun
 	return t.onChange(c)

@@ -2,7 +2,8 @@
 //
 //  1. It locks the log, and makes the repairs that lose nothing (lossless.go). With a copy of the log, it first
 //     takes the damaged groups from there (copy.go). [recovery.FindRepairs] finds all other repairs. Before a
-//     repair writes over bytes, these are durable in a file of their own (saved.go).
+//     repair writes over bytes, these are durable in a file of their own (saved.go). A file with a bad sector is
+//     repaired as a draft, which then replaces it (sectors.go).
 //  2. It unlocks the log, and reports what is still lost (report.go). Or it gives up records, if the operator
 //     has named exactly those (giveup.go).
 //
@@ -26,7 +27,7 @@ type Options struct {
 	From   string // the directory of a copy of the log; "": there is none
 	Search int64  // look for a flipped bit in records of up to so many bytes
 
-	AcceptLoss        string // the records to give up, as a [verify.Range]; "": none
+	AcceptLoss        string // the records to give up, as a [verify.Range]. Without the next two: those in bad sectors
 	ReuseLSNs         bool   // with AcceptLoss: new records get the lost LSNs
 	DropAll           bool   // with AcceptLoss: the log is empty, and goes on after the lost LSNs
 	Stream            string // with AcceptLoss: the records are those of the machine on this stream
@@ -64,7 +65,10 @@ type Result struct {
 	Saved   string   `json:"saved,omitempty" doc:"file with the bytes that were written over"`
 
 	Advice   []string `json:"-"` // for people
-	Accepted bool     `json:"-"` // the set is not whole, but opens again without its lost changes
+	Accepted bool     `json:"-"` // the log is not whole, but opens again without its lost changes or its bad sectors
+	ReadErr  bool     `json:"-"` // bad sectors are left
+
+	opens bool // the log is damaged, and its owner starts
 }
 
 // Run repairs the log. Damage that stays is in the result, and is no error.
@@ -86,24 +90,46 @@ func Run(ctx context.Context, log content.Log, o Options) (Result, error) {
 			return Result{}, err
 		}
 	}
-	done, err := repairLossless(ctx, log.Dir, o)
+	done, err := r.repairLocked(ctx)
 	if err != nil {
 		return Result{}, err
 	}
 	if err := r.checkKeys(); err != nil {
 		return Result{}, err
 	}
-	var result Result
-	switch {
-	case o.Stream != "":
-		result, err = r.giveUpInStream()
-	case o.AcceptLoss != "":
-		result, err = r.giveUp(ctx)
-	default:
-		result, err = r.report(ctx, done.changes)
-	}
+	result, err := r.conclude(ctx, done)
 	result.Saved = done.saved.path
 	return result, err
+}
+
+// conclude is step 2 of a run.
+func (r *repairer) conclude(ctx context.Context, done *target) (Result, error) {
+	o, sectors := r.opts, done.sectors
+	ends := o.AcceptLoss != "" && !o.keepsLater()
+	resumes := o.keepsLater() && !sectors.found
+	switch {
+	case sectors.left != nil:
+		result := Result{Summary: sectors.left.Summary(), Advice: sectors.left.Advice(o.From), ReadErr: true}
+		if sectors.left.GapRefusal() == nil {
+			result.Loss = sectors.left.Records()
+		}
+		return result, nil
+	case sectors.found && o.DryRun:
+		return Result{Summary: "a file has a bad sector; run repair without -n, which replaces the file", ReadErr: true}, nil
+	case ends && o.Stream == "":
+		return r.giveUp(ctx)
+	case sectors.givenUp != nil, resumes:
+		if err := r.goOn(ctx, sectors.restored || resumes); err != nil {
+			return Result{}, err
+		}
+	}
+	switch {
+	case ends:
+		return r.giveUpInStream()
+	case sectors.found, resumes:
+		return r.reportReplaced(ctx, done)
+	}
+	return r.report(ctx, done.changes)
 }
 
 // repairer is a log, and what the operator wants done about its losses. It does not hold the lock.
@@ -114,16 +140,37 @@ type repairer struct {
 	cfg   recovery.Config
 }
 
+var (
+	errNeedsEither = errors.New("repair: -accept-loss needs either -reuse-lsns or -drop-all: see \"walctl help repair\"")
+	errFromAlone   = errors.New("repair: run -from alone first, and accept a loss only if one is left")
+)
+
+// keepsLater reports whether the operator gives up bad sectors, and no records after them.
+func (o Options) keepsLater() bool { return o.AcceptLoss != "" && !o.ReuseLSNs && !o.DropAll }
+
+// checkWithoutSectors refuses the options that are only for a log with bad sectors.
+func (r *repairer) checkWithoutSectors() error {
+	switch o := r.opts; {
+	case o.keepsLater() && r.isInterrupted():
+		return nil
+	case o.keepsLater():
+		return errNeedsEither
+	case o.From != "" && o.AcceptLoss != "":
+		return errFromAlone
+	}
+	return nil
+}
+
 func (o Options) check() error {
 	switch {
 	case o.AcceptLoss == "" && (o.ReuseLSNs || o.DropAll):
 		return errors.New("repair: -reuse-lsns and -drop-all need -accept-loss")
-	case o.AcceptLoss != "" && o.ReuseLSNs == o.DropAll:
-		return errors.New("repair: -accept-loss needs either -reuse-lsns or -drop-all: see \"walctl help repair\"")
+	case o.ReuseLSNs && o.DropAll:
+		return errNeedsEither
 	case o.AcceptLoss != "" && o.DryRun:
 		return errors.New("repair: -n and -accept-loss exclude each other")
-	case o.From != "" && (o.AcceptLoss != "" || o.AcceptLostChanges):
-		return errors.New("repair: run -from alone first, and accept a loss only if one is left")
+	case o.From != "" && o.AcceptLostChanges:
+		return errFromAlone
 	case o.AcceptLostChanges && o.DryRun:
 		return errors.New("repair: -n and -accept-lost-changes exclude each other")
 	}
@@ -136,7 +183,7 @@ func (r *repairer) checkSetOptions() error {
 	switch {
 	case o.Stream != "" && (!r.isSet || !o.ReuseLSNs):
 		return errors.New("repair: -stream is for a state machine in a set of streams, and needs -accept-loss with -reuse-lsns")
-	case r.isSet && o.AcceptLoss != "" && o.Stream == "":
+	case r.isSet && o.AcceptLoss != "" && !o.keepsLater() && o.Stream == "":
 		harm := "would end its log at the damage. That undoes all later truncations and appends of all streams"
 		if o.DropAll {
 			harm = "with -drop-all would delete all streams, and the set would not open"

@@ -50,7 +50,7 @@ func (r *repairer) reportLoss(ctx context.Context) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	result := Result{Summary: loss.Summary(), Advice: loss.AdviceAfterRepair()}
+	result := Result{Summary: loss.Summary(), Advice: loss.AdviceAfterRepair(), opens: loss.Opens()}
 	if loss.EndRefusal() == nil {
 		result.Loss = loss.Range.String()
 	}
@@ -74,5 +74,5 @@ func (r *repairer) reportSet(ctx context.Context, plan *recovery.Plan, ofLog Res
 	case set.HasLostChanges() && r.opts.AcceptLostChanges:
 		return r.giveUpChanges(set)
 	}
-	return Result{Summary: set.Summary(), Advice: set.Advice(plan)}, nil
+	return Result{Summary: set.Summary(), Advice: set.Advice(plan), opens: set.Opens()}, nil
 }

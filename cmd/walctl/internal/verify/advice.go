@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -53,14 +54,24 @@ func (l Loss) beforeDamage() []string {
 	return []string{"Before the first damage, the log has " + words.Span(l.ended.Report.First, l.ended.Report.Last)}
 }
 
+// rescueAdvice offers the steps that lose nothing.
+func (l Loss) rescueAdvice() []string {
+	return append(fromAdvice(l.log, l.start), "To save every record that can be read: walctl recover "+words.Quoted(l.log.Path)+" OUT")
+}
+
+const (
+	passKeysForStreams = "To see what the streams have lost, pass -keys."
+	passKeysForOwner   = "The meta is encrypted, so nothing says whose log this is. To learn what its program can do, pass -keys."
+)
+
 // remedies says how to get records back. lastResort says how to end the log before the damage, or is empty.
 func (l Loss) remedies() (lines []string, lastResort string) {
-	lines = append(fromAdvice(l.log, l.start), "To save every record that can be read: walctl recover "+words.Quoted(l.log.Path)+" OUT")
+	lines = l.rescueAdvice()
 	switch {
 	case l.Kind.HasStreams: // and walctl lacks the keys to them
-		return append(lines, "To see what the streams have lost, pass -keys."), ""
+		return append(lines, passKeysForStreams), ""
 	case l.isOwnerHidden():
-		lines = append(lines, "The meta is encrypted, so nothing says whose log this is. To learn what its program can do, pass -keys.")
+		lines = append(lines, passKeysForOwner)
 		return lines, l.describeEnd("If that program uses no adapter")
 	case l.Kind.OnDamage == kind.Passes:
 		return append(lines, l.passingAdvice()...), ""
@@ -89,14 +100,18 @@ func (l Loss) remedies() (lines []string, lastResort string) {
 	}
 	lines = append(lines, l.savedElsewhereAdvice()...)
 	if err := l.EndRefusal(); err != nil {
-		return append(lines, l.NoRemedy(err)), ""
+		return append(lines, l.noRemedy(err)), ""
 	}
 	lines = append(lines, "A backup or an archive may have more than the log. Compare before you give up records.")
 	return lines, "To end it there: " + l.endCommand()
 }
 
 func (l Loss) endCommand() string {
-	return fmt.Sprintf("walctl repair -accept-loss %s -reuse-lsns %s", l.Range, l.log.Operands())
+	flags := fmt.Sprintf("-accept-loss %s -reuse-lsns", l.Range)
+	if l.from != "" {
+		flags += " -from " + words.Quoted(l.from)
+	}
+	return "walctl repair " + flags + " " + l.log.Operands()
 }
 
 // outlook says whether the owner starts with the damaged log.
@@ -108,13 +123,18 @@ const (
 	starts
 )
 
+// Opens reports whether the owner certainly starts with the damaged log.
+func (l Loss) Opens() bool {
+	return l.start.Refusal() == nil && (l.Kind.LivesWithGaps() || l.found.lost == 0 || l.startOfOwner() == starts)
+}
+
 func (l Loss) startOfOwner() outlook {
 	policy := l.Kind.OnDamage
 	oldest := l.Kind.Oldest(l.newestMeta())
 	switch {
 	case policy == kind.Salvages:
 		return mayStart
-	case l.start.Refusal() != nil, policy == kind.Refuses:
+	case l.start.Refusal() != nil, l.readErr != nil, policy == kind.Refuses:
 		return refuses
 	case policy == kind.Opens:
 		return starts
@@ -165,9 +185,9 @@ func (l Loss) passingAdvice() (lines []string) {
 	if importErr == nil {
 		lines = append(lines, "To make a sound log of OUT, in which the items keep their IDs: walctl import OUT NEW")
 	}
-	switch err := l.start.Refusal(); {
+	switch err := cmp.Or(l.start.Refusal(), l.readErr); {
 	case err != nil && importErr != nil:
-		return append(lines, l.NoRemedy(importErr))
+		return append(lines, l.noRemedy(importErr))
 	case err != nil:
 		return append(lines, "As it is, the program does not start: "+words.Plain(err))
 	}
@@ -187,8 +207,8 @@ func (l Loss) unknownOwnerAdvice() []string {
 	return lines
 }
 
-// NoRemedy says that the owner would refuse what is left, for the reason err.
-func (l Loss) NoRemedy(err error) string {
+// noRemedy says that the owner would refuse what is left, for the reason err.
+func (l Loss) noRemedy(err error) string {
 	return fmt.Sprintf("No command can make %s of what is left: %s. %s.", l.Kind.Name, words.Plain(err), l.Kind.Restore)
 }
 

@@ -24,6 +24,10 @@ type Loss struct {
 	found readable
 	start *recovery.Plan // how the owner's wal.Open finds the log
 	ended *recovery.Plan // of the point-in-time recovery
+
+	// If drafts stand for files with bad sectors.
+	readErr error  // of the owner's wal.Open, on the files themselves; may be nil
+	from    string // the copy that has filled parts of the drafts; "": none
 }
 
 // readable sums up what a Rescue has found.

@@ -63,6 +63,8 @@ func (v *Result) noteOthers(n *Notes) error {
 func (v *Result) Advice(ctx context.Context) (n Notes, err error) {
 	dir := words.Quoted(v.cfg.Dir)
 	switch {
+	case v.sectors != nil:
+		v.noteSectors(ctx, &n)
 	case v.Plan == nil:
 		n.addf("Open fails too. Make the file readable, or move it out of the directory if it does not belong to the log. " +
 			"Then run verify again.")
@@ -85,6 +87,25 @@ func (v *Result) Advice(ctx context.Context) (n Notes, err error) {
 		}
 	}
 	return n, err
+}
+
+// noteSectors says whether the owner opens a log with bad sectors, and names the repair.
+func (v *Result) noteSectors(ctx context.Context, n *Notes) {
+	for _, s := range v.sectors {
+		if !slices.ContainsFunc(v.Gaps, func(gap recovery.Piece) bool { return gap.Path == s.Path }) {
+			n.addf("%s at %d: %s", s.Path, s.Offset, words.Reason(s))
+		}
+	}
+	k := kind.Of(v.log.TellingMeta(v.found.meta))
+	if !v.found.hasMeta() {
+		k = v.log.Kind(ctx, nil)
+	}
+	n.addf("%s", openNote(openRefusal(recovery.Config{FS: v.cfg.FS, Dir: v.cfg.Dir, Live: true}, k), k))
+	n.addf("To replace a file with a bad sector, or to learn what that costs: walctl repair %s", v.log.Operands())
+	if _, _, err := v.log.ReadFront(); err == nil && v.Gaps != nil {
+		n.addf("To take what cannot be read from a backup or another copy: walctl repair -from COPY %s", v.log.Operands())
+	}
+	n.addf("To save every record that can be read: walctl recover %s OUT", words.Quoted(v.cfg.Dir))
 }
 
 // noteContent is about what a log holds whose own files are in order.

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/raftfile"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -48,7 +49,8 @@ type Cost struct {
 // CheckSet opens the set on the file system of cfg, and reads every live record. Damage is in the result.
 func CheckSet(ctx context.Context, log content.Log, cfg recovery.Config) (*SetCheck, error) {
 	c := &SetCheck{log: log}
-	o := streams.Options{Log: wal.Options{FS: cfg.FS, ReadOnly: true}}
+	o := streams.Options{Log: wal.Options{FS: cfg.FS, ReadOnly: true, PassDamage: cfg.PassDamage}}
+	owner.Grant(&o.Log, owner.Tool)
 	set, err := log.OpenSet(o)
 	if errors.Is(err, segment.ErrCorrupt) {
 		c.refusal = err
@@ -157,8 +159,11 @@ func hidesRecords(ctx context.Context, cfg recovery.Config, log *wal.Log) bool {
 }
 
 // IsWhole reports whether the set opens and every record and snapshot can be read.
-func (c *SetCheck) IsWhole() bool {
-	return c.refusal == nil && c.lost == 0 && c.snapshots == nil && c.machines == nil && c.nameless == nil
+func (c *SetCheck) IsWhole() bool { return c.Opens() && c.lost == 0 }
+
+// Opens reports whether the set opens, and the owners of all its streams too.
+func (c *SetCheck) Opens() bool {
+	return c.refusal == nil && c.snapshots == nil && c.machines == nil && c.nameless == nil
 }
 
 // HasLostChanges reports whether the set opens only without some changes, and no rescue would save more.
@@ -187,10 +192,14 @@ func (c *SetCheck) Summary() string {
 func (c *SetCheck) Consequences() []string {
 	lines := append([]string{kind.Set.Loses}, c.namelessAdvice()...)
 	if c.stopped != nil {
-		lines = append(lines, fmt.Sprintf("These streams lack records, so their state machines or raft groups may not open: %s. "+
-			"Afterwards, verify says how to restore them, or what more to give up.", strings.Join(c.stopped, " ")))
+		lines = append(lines, c.stoppedAdvice())
 	}
 	return append(lines, kind.Set.Consent)
+}
+
+func (c *SetCheck) stoppedAdvice() string {
+	return fmt.Sprintf("These streams lack records, so their state machines or raft groups may not open: %s. "+
+		"Afterwards, verify says how to restore them, or what more to give up.", strings.Join(c.stopped, " "))
 }
 
 func (c *SetCheck) namelessAdvice() []string {

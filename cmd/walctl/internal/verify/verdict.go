@@ -26,9 +26,9 @@ const (
 func (v *Result) Verdict() (verdict Verdict, why string) {
 	if v.Plan == nil {
 		if slices.ContainsFunc(v.Gaps, hasDamagedRecords) {
-			return Corrupt, "durable records are damaged or missing, and a file cannot be read: " + words.Plain(v.ReadErr)
+			return Corrupt, "durable records are damaged or missing, and a file cannot be read: " + words.Cause(v.ReadErr)
 		}
-		return Unknown, "a file cannot be read: " + words.Plain(v.ReadErr)
+		return Unknown, "a file cannot be read: " + words.Cause(v.ReadErr)
 	}
 	r := v.Plan.Report
 	refused := v.Plan.Refusal() != nil

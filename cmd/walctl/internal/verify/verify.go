@@ -3,13 +3,19 @@
 package verify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
+	"path/filepath"
 	"slices"
+	"sync/atomic"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/draft"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
+	"github.com/tidemark/tidemark/internal/queuefmt"
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -35,6 +41,7 @@ type Result struct {
 	log content.Log
 	cfg recovery.Config
 
+	sectors     []*segment.UnreadableError // the first one in each file
 	found       readable
 	halfCopy    bool                   // a segment ends in zeros where it had synced records
 	snapshot    *content.SnapshotError // nil: the meta names no snapshot file, or a sound one
@@ -48,14 +55,54 @@ type Result struct {
 func Run(ctx context.Context, log content.Log, o Options) (*Result, error) {
 	fsys, end := o.Progress.Watch(ctx, "verify", log.Dir)
 	defer end()
+	var failed atomic.Bool // most readers go on after a bad sector
+	fsys = vfs.Wrap(fsys, func(c vfs.Call, do func(int) (int, error)) (int, error) {
+		n, err := do(int(c.Size))
+		if c.Op == vfs.ReadAt && vfs.IsUnreadable(err) {
+			failed.Store(true)
+		}
+		return n, err
+	})
 	v := &Result{log: log, cfg: recovery.Config{FS: fsys, Dir: log.Path, Full: true, Live: true, ExpectLSN: o.Expect}}
-	if err := v.examine(ctx, o.Visit); err != nil {
+	err := v.examine(ctx)
+	v.readLedger()
+	if failed.Load() {
+		err = v.findSectors(ctx, err)
+	}
+	if err == nil && v.IsDamaged() {
+		err = v.findGaps(ctx, o.Visit)
+	}
+	if err != nil {
 		return nil, err
 	}
 	return v, nil
 }
 
-func (v *Result) examine(ctx context.Context, visit func(recovery.Piece)) error {
+// readLedger reads the file LEDGER, if there is one. A queue does without its content.
+func (v *Result) readLedger() {
+	file, err := v.cfg.FS.Open(filepath.Join(v.cfg.Dir, segment.LedgerName), vfs.ReadOnly)
+	if err == nil {
+		_, _ = file.ReadAt(make([]byte, queuefmt.FileSize), 0)
+		_ = file.Close() // it was only read
+	}
+}
+
+// findSectors looks for the bad sectors at which reads have failed. If there are none now, it returns err.
+func (v *Result) findSectors(ctx context.Context, err error) error {
+	drafts, scanErr := draft.Scan(ctx, v.cfg.FS, v.cfg.Dir)
+	if scanErr != nil || len(drafts.Paths()) == 0 {
+		return cmp.Or(err, scanErr)
+	}
+	for _, path := range drafts.Paths() {
+		v.sectors = append(v.sectors, drafts.Error(path))
+	}
+	v.Plan = nil
+	v.Set = nil
+	v.ReadErr = v.sectors[0]
+	return nil
+}
+
+func (v *Result) examine(ctx context.Context) error {
 	plan, err := recovery.Examine(v.cfg)
 	switch {
 	case ctx.Err() != nil:
@@ -86,7 +133,7 @@ func (v *Result) examine(ctx context.Context, visit func(recovery.Piece)) error 
 		}
 	}
 	if v.IsDamaged() {
-		return v.findGaps(ctx, visit)
+		return ctx.Err()
 	}
 	v.ownerRemedy, v.OwnerErr = v.log.OwnerFinding(ctx, v.Plan)
 	err = content.CheckSnapshot(v.cfg, v.Plan)

@@ -29,8 +29,28 @@ var inWords = strings.NewReplacer(
 	": only the log's program can turn encryption on, with CodecOptions.AcceptPlain",
 	". Run walctl verify, which names the repair, or restore a copy", "")
 
-// Reason returns the reason of a [segment.CorruptError] without the place.
+// Cause is [Plain], and leaves out the remedy that a [segment.UnreadableError] names.
+func Cause(err error) string {
+	var hole *segment.UnreadableError
+	if errors.As(err, &hole) {
+		return fmt.Sprintf("read %s: %v", hole.Path, innermost(hole.Err))
+	}
+	return Plain(err)
+}
+
+func innermost(err error) error {
+	for errors.Unwrap(err) != nil {
+		err = errors.Unwrap(err)
+	}
+	return err
+}
+
+// Reason returns the reason of a [segment.CorruptError] or a [segment.UnreadableError] without the place.
 func Reason(err error) string {
+	var hole *segment.UnreadableError
+	if errors.As(err, &hole) {
+		return "the disk cannot read it: " + innermost(hole.Err).Error()
+	}
 	var c *segment.CorruptError
 	if !errors.As(err, &c) {
 		return Plain(err)

@@ -1,0 +1,115 @@
+package draft
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
+)
+
+// KeptPrefix begins the name of a file with bad sectors that was replaced. The log ignores it. While it is there,
+// the file system gives these sectors to no other file.
+const KeptPrefix = ".unreadable-"
+
+// IsKept reports whether the name is that of a replaced file.
+func IsKept(name string) bool { return strings.HasPrefix(name, KeptPrefix) }
+
+// Replace durably puts a new file with the draft in the place of the old one. The caller holds the lock of the log.
+// A crash or an error leaves the old file or the new one.
+func (d *Dir) Replace(path string) error {
+	old, err := d.Open(path, vfs.ReadOnly)
+	if err != nil {
+		return err
+	}
+	defer old.Close() // it was only read
+	info, err := old.Stat()
+	if err != nil {
+		return err
+	}
+	temp := strings.TrimSuffix(path, segment.Ext) + segment.TempExt
+	err = d.write(temp, path, io.NewSectionReader(old, 0, info.Size))
+	if err == nil {
+		err = d.takePlace(temp, path)
+	}
+	if err == nil {
+		return d.SyncDir(d.path)
+	}
+	_ = d.Remove(temp) // or the next repair does
+	if vfs.IsNoSpace(err) {
+		return fmt.Errorf("a new %s needs %d bytes: free that much, and run this command again: %w", path, info.Size, err)
+	}
+	return err
+}
+
+// write makes a durable file temp with the bytes of from, and with the access of the file like.
+func (d *Dir) write(temp, like string, from io.Reader) error {
+	_ = d.Remove(temp) // if an earlier try has left it, and it stays, Create fails
+	file, err := d.Create(temp)
+	if err != nil {
+		return err
+	}
+	err = vfs.CopyAccess(d.FS, like, temp)
+	if err == nil {
+		_, err = io.CopyBuffer(io.NewOffsetWriter(file, 0), from, make([]byte, chunk))
+	}
+	if err == nil {
+		err = file.Sync()
+	}
+	return errors.Join(err, file.Close())
+}
+
+// takePlace renames temp to path, once the old file durably has another name.
+func (d *Dir) takePlace(temp, path string) error {
+	if err := d.keep(path); err != nil {
+		return err
+	}
+	if err := d.SyncDir(d.path); err != nil {
+		return err
+	}
+	if err := d.FS.Rename(temp, path); err != nil {
+		return err
+	}
+	delete(d.drafts, path)
+	return nil
+}
+
+// keep gives the file a name with KeptPrefix. If the file system has no hard links, the file loses its own name.
+func (d *Dir) keep(path string) error {
+	first := filepath.Join(d.path, KeptPrefix+filepath.Base(path))
+	for n, kept := 2, first; ; n++ {
+		err := d.Link(path, kept)
+		switch {
+		case err == nil, vfs.IsNoSpace(err):
+			return err
+		case !errors.Is(err, fs.ErrExist):
+			err = d.FS.RenameNew(path, kept)
+		case d.isSame(path, kept): // an interrupted repair has made it
+			return nil
+		}
+		if !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+		kept = fmt.Sprintf("%s.%d", first, n)
+	}
+}
+
+func (d *Dir) isSame(a, b string) bool {
+	id := d.idOf(a)
+	return id != vfs.FileID{} && id == d.idOf(b)
+}
+
+// idOf returns zero if the id is not known.
+func (d *Dir) idOf(path string) vfs.FileID {
+	file, err := d.FS.Open(path, vfs.ReadOnly)
+	if err != nil {
+		return vfs.FileID{}
+	}
+	defer file.Close() // it was not even read
+	info, _ := file.Stat()
+	return info.ID
+}

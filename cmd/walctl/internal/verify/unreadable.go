@@ -1,0 +1,196 @@
+package verify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/draft"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/kind"
+	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/segment"
+)
+
+// This file finds out what bad sectors hide, and chooses the remedies. The rules of advice.go hold here too.
+
+// Unreadable is what a log loses if it gives up its bad sectors.
+type Unreadable struct {
+	Loss // of the log with zeros in their place
+
+	cost    draft.Cost
+	first   error          // of the first bad sector
+	drafted *recovery.Plan // of all segments, with the zeros
+	passed  *recovery.Plan // of a recovery that passes the zeros
+	set     *SetCheck      // after that recovery; nil: the log is no set, or walctl lacks its keys
+}
+
+// FindUnreadable examines log with the drafts. cost is from [draft.Dir.Finish], and path is the first draft that lacks something.
+func FindUnreadable(ctx context.Context, log content.Log, drafts *draft.Dir, cost draft.Cost, path string,
+	live bool) (u *Unreadable, err error) {
+	u = &Unreadable{cost: cost, first: drafts.Error(path)}
+	disk := log.FS
+	log.FS = drafts
+	cfg := recovery.Config{FS: drafts, Dir: log.Path, Live: live, Full: true}
+	u.Loss, err = FindLoss(ctx, log, cfg)
+	if err != nil {
+		return nil, err
+	}
+	u.readErr = openRefusal(recovery.Config{FS: disk, Dir: log.Path, Live: live}, u.Kind)
+	u.drafted, err = recovery.Examine(cfg)
+	if err != nil {
+		return nil, err
+	}
+	u.passed, err = recovery.Examine(recovery.Config{FS: drafts, Dir: log.Path, Live: live, PassDamage: true})
+	if err != nil || !u.Kind.HasStreams || u.passed.Refusal() != nil {
+		return u, err
+	}
+	cfg.PassDamage = true
+	u.set, err = CheckSet(ctx, log, cfg)
+	if log.Keys.CannotDecode(err) {
+		return u, nil
+	}
+	return u, err
+}
+
+// openRefusal returns why the owner's wal.Open fails on the disk as it is, or nil.
+func openRefusal(cfg recovery.Config, k *kind.Kind) error {
+	cfg.PassDamage = k.OnDamage == kind.Passes
+	plan, err := recovery.Examine(cfg)
+	if err != nil {
+		return err
+	}
+	return plan.Refusal()
+}
+
+// Records returns the records that the sectors hide, as -accept-loss takes them.
+func (u *Unreadable) Records() string {
+	var ranges []string
+	for _, gap := range u.cost.Gaps {
+		if gap.Last >= gap.LSN {
+			ranges = append(ranges, Range{gap.LSN, gap.Last}.String())
+		}
+	}
+	if ranges == nil {
+		return noRecords
+	}
+	return strings.Join(ranges, ",")
+}
+
+// noRecords stands for the ranges if the sectors hide at most a meta.
+const noRecords = "none"
+
+// LosesNewest reports whether the sectors may hide the end of the log, its newest meta, or a truncation.
+func (u *Unreadable) LosesNewest() bool {
+	return u.hidesEnd() || u.passed.Report.MetaUnknown || u.cost.MayRevive && u.mayTruncateBack()
+}
+
+func (u *Unreadable) hidesEnd() bool {
+	return slices.ContainsFunc(u.cost.Gaps, func(gap recovery.Piece) bool { return gap.Last == recovery.Unknown })
+}
+
+func (u *Unreadable) mayTruncateBack() bool { return !u.Kind.KeepsLSNs() }
+
+// IsHarmless reports whether the owner needs nothing that the sectors hide.
+func (u *Unreadable) IsHarmless() bool {
+	if u.passed.Refusal() != nil || u.LosesNewest() {
+		return false
+	}
+	return u.Records() == noRecords || u.set != nil && u.set.IsWhole()
+}
+
+// GapRefusal returns why the log cannot go on with gaps in place of the sectors, or nil.
+func (u *Unreadable) GapRefusal() error {
+	switch {
+	case u.passed.Refusal() != nil:
+		return u.passed.Refusal()
+	case !u.Kind.LivesWithGaps() && u.drafted.Refusal() != nil:
+		return fmt.Errorf("%s cannot go on after a gap", u.Kind.Name)
+	case u.set != nil && u.set.refusal != nil && !u.set.accepts:
+		return u.set.refusal
+	case u.Kind.HasStreams, u.passed.Meta == nil && u.Kind.OnDamage == kind.Passes:
+		return nil
+	}
+	report := u.passed.Report
+	return u.log.OwnerWouldRefuse(u.Kind, u.log.TellingMeta(content.MetaOf(u.passed)), report.First, report.Last)
+}
+
+// Summary says in a sentence what is left after a repair.
+func (u *Unreadable) Summary() string {
+	return "nothing was given up, and a file cannot be read: " + words.Cause(u.first)
+}
+
+// Advice says what the sectors hide, and what to do. from is the copy that has filled some of them, or "".
+func (u *Unreadable) Advice(from string) (lines []string) {
+	for _, gap := range u.cost.Gaps {
+		lines = append(lines, fmt.Sprintf("%s: %s at %d: %s", words.Gap(gap), gap.Path, gap.Offset, words.Reason(gap.Why)))
+	}
+	if u.hidesEnd() {
+		lines = append(lines, "The sector may hide the end of the log. Nothing says whether later records were acknowledged.")
+	}
+	lines = append(lines, "A disk may return such bytes later. Check its cable and the kernel's log before you give them up.")
+	flags := "-accept-loss " + u.Records()
+	if from != "" {
+		flags += " -from " + words.Quoted(from)
+	}
+	err := u.GapRefusal()
+	if err != nil && u.Kind.HasStreams {
+		return slices.Concat(lines, fromAdvice(u.log, u.start),
+			[]string{"To keep all that can be read: " + RescueSteps(u.log) + ".", u.Kind.Restore + " if they have lost too much."})
+	}
+	if err != nil {
+		u.from = from
+		return append(lines, u.AdviceAfterRepair()...)
+	}
+	lines = slices.Concat(lines, u.rescueAdvice(), []string{openNote(u.readErr, u.Kind)}, u.GapConsequences())
+	switch {
+	case u.Kind.HasStreams && u.set == nil:
+		return append(lines, passKeysForStreams)
+	case u.isOwnerHidden():
+		return append(lines, passKeysForOwner, "If that program uses no adapter, repeat this command with "+flags+".")
+	case u.isOwnerUnknown():
+		return slices.Concat(lines, u.unknownOwnerAdvice(), []string{"If the program keeps no meta, repeat this command with " + flags + "."})
+	}
+	return append(lines, "To give up only what the disk cannot read, and keep all other records: walctl repair "+flags+" "+u.log.Operands())
+}
+
+// GapConsequences says what the owner loses with the sectors, and what it needs then.
+func (u *Unreadable) GapConsequences() (lines []string) {
+	if u.set != nil {
+		for _, c := range u.set.Costs {
+			lines = append(lines, fmt.Sprintf("lost in stream %q: %s", c.Stream, words.Range(c.Lost)))
+		}
+		if u.set.refusal != nil {
+			lines = append(lines, "The set also loses "+words.Count(u.set.stats.LostChanges, "change")+". It opens only after one more step, which repair then prints.")
+		}
+		if u.set.stopped != nil {
+			lines = append(lines, u.set.stoppedAdvice())
+		}
+	}
+	if u.hidesEnd() {
+		lines = append(lines, fmt.Sprintf("The log then goes on with LSN %d, which a lost record may have had.", u.passed.Next))
+	}
+	if u.cost.MayRevive && u.mayTruncateBack() {
+		lines = append(lines, "If the lost bytes had a truncation at the back, the records that it dropped are back.")
+	}
+	if u.LosesNewest() {
+		lines = append(lines, nonEmpty(u.Kind.Loses, u.Kind.LostMeta, u.Kind.Consent)...)
+	}
+	return lines
+}
+
+// openNote says whether the owner opens a log with bad sectors. refusal is from openRefusal.
+func openNote(refusal error, k *kind.Kind) string {
+	switch {
+	case errors.Is(refusal, segment.ErrCorrupt):
+		return "Open refuses this log and changes nothing: " + words.Plain(refusal)
+	case refusal != nil:
+		return "Open refuses this log and changes nothing, as long as the disk cannot read these bytes."
+	case k.OnDamage == kind.Opens, k.OnDamage == kind.Passes:
+		return "Open succeeds. Only reads that need these bytes fail."
+	}
+	return fmt.Sprintf("The log has %s, which opens unless it needs these bytes at its start.", k.Name)
+}
