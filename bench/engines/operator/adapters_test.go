@@ -185,7 +185,7 @@ func (p database) setMeta(uint64) error { return nil }
 func (p database) trim(uint64) error { return p.Flush(context.Background()) }
 
 func (p database) read(s *state) error {
-	for n := uint64(1); n <= perStream; n++ {
+	for n := uint64(1); n <= lastRecord; n++ {
 		data, closer, err := p.Get([]byte(record{n: n}.String()))
 		if errors.Is(err, pebble.ErrNotFound) {
 			continue
@@ -270,14 +270,14 @@ func (p collector) trim(before uint64) (err error) {
 
 func (p collector) read(s *state) error {
 	lsns := p.lsns()
-	for n := uint64(1); n <= perStream; n++ {
+	for n := uint64(1); n <= lastRecord; n++ {
 		data, err := p.Get(context.Background(), itemKey(n))
 		if data != nil || err != nil {
 			s.found(record{n: n}, lsns[n], data, err)
 		}
 	}
 	for _, line := range p.errors.All() {
-		s.damaged(errors.New(line.Message))
+		s.damaged(fmt.Errorf("%s %v", line.Message, line.ContextMap()))
 	}
 	return nil
 }

@@ -140,6 +140,8 @@ func (p set) trim(before uint64) error {
 	return errors.Join(err, p.Reclaim(context.Background()))
 }
 
+func (p set) trouble() error { return p.Stats().ReclaimErr }
+
 func (p set) read(s *state) error {
 	for _, name := range p.names {
 		if _, err := p.Stream(name); err != nil {
@@ -215,6 +217,8 @@ func (p onMachine[S]) add(r record) error {
 func (p onMachine[S]) setMeta(uint64) error { return nil }
 
 func (p onMachine[S]) trim(uint64) error { return p.Save(context.Background()) }
+
+func (p onMachine[S]) trouble() error { return p.Stats().SaveErr }
 
 func (p onMachine[S]) read(s *state) error {
 	return p.View(func(state S) { state.report(s, p.stream) })
@@ -308,7 +312,8 @@ type outbox struct {
 }
 
 func openQueue(s start) (program, error) {
-	q, err := queue.Open(s.dir, &queue.Options{Log: s.log})
+	s.limits.Log = s.log
+	q, err := queue.Open(s.dir, &s.limits)
 	if err != nil {
 		return nil, err
 	}
@@ -320,7 +325,9 @@ func openQueue(s start) (program, error) {
 }
 
 func (p outbox) add(r record) error {
-	_, err := p.Put(context.Background(), r.data())
+	ctx, cancel := context.WithTimeout(context.Background(), hang)
+	defer cancel()
+	_, err := p.Put(ctx, r.data())
 	return err
 }
 
@@ -340,8 +347,14 @@ func (p outbox) trim(before uint64) error {
 
 func (p outbox) read(s *state) error {
 	s.metas[""] = perStream + 1
+	tries := 0
 	for {
 		item, ok, err := p.consumer.TryNext()
+		if errors.Is(err, wal.ErrUnreadable) && tries < perStream {
+			s.damaged(err)
+			tries++
+			continue
+		}
 		if err != nil {
 			return err
 		}

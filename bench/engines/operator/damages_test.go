@@ -71,14 +71,21 @@ func (f file) groups() (offsets []int) {
 
 // frames returns the offsets of the data in a segment's frames of one type.
 func (f file) frames(ofType uint8) (offsets []int) {
-	if h, verdict := refdecoder.DecodeHeader(f.bytes()); verdict == refdecoder.Valid {
-		for _, frame := range refdecoder.ScanSegment(f.bytes(), h).Frames {
-			if frame.Type == ofType {
-				offsets = append(offsets, int(frame.Off)+frameHeader)
-			}
+	for _, frame := range f.scan() {
+		if frame.Type == ofType {
+			offsets = append(offsets, int(frame.Off)+frameHeader)
 		}
 	}
 	return offsets
+}
+
+// scan returns the frames of a segment.
+func (f file) scan() []refdecoder.Frame {
+	h, verdict := refdecoder.DecodeHeader(f.bytes())
+	if verdict != refdecoder.Valid {
+		return nil
+	}
+	return refdecoder.ScanSegment(f.bytes(), h).Frames
 }
 
 // pick returns the first offset for 0, and the last one for 1.
@@ -141,6 +148,7 @@ type incident struct {
 	file
 	damage  damage
 	damaged tree
+	sector  *sector // nil: all bytes can be read
 }
 
 func (i incident) String() string {
@@ -162,7 +170,7 @@ func (f *fixture) incidents() (all []incident) {
 			damaged := d.do(file{f, name})
 			if !seen[damaged.hash()] {
 				seen[damaged.hash()] = true
-				all = append(all, incident{file{f, name}, d, damaged})
+				all = append(all, incident{file{f, name}, d, damaged, nil})
 			}
 		}
 	}

@@ -15,8 +15,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/tidemark/tidemark/wal"
 )
 
 // A history has rounds. In each, every stream gets a new meta, and then records.
@@ -145,7 +143,7 @@ func writeRound(p program, o owner, round uint64) error {
 func (o owner) read(s start) state {
 	done := make(chan state, 1)
 	go func() {
-		found := state{records: map[record]wal.LSN{}, metas: map[string]uint64{}}
+		found := newState()
 		defer func() {
 			if p := recover(); p != nil {
 				found.wrong = fmt.Errorf("panic: %v\n%s", p, debug.Stack())

@@ -66,6 +66,9 @@ func (o *operator) obey(damaged tree) {
 	o.start(c)
 	o.offer(c, 0)
 	o.todo = append(o.todo, step{c, command{args: o.typed("repair", o.log)}})
+	if o.sector != nil {
+		o.todo = append(o.todo, step{c, command{args: o.typed("repair", "-from", copyDir, o.log)}})
+	}
 	for len(o.todo) > 0 {
 		s := o.todo[0]
 		o.todo = o.todo[1:]
@@ -76,6 +79,9 @@ func (o *operator) obey(damaged tree) {
 		}
 	}
 	o.end(c)
+	if o.sector != nil {
+		o.badSector(c)
+	}
 }
 
 func (o *operator) run(c course, args ...string) course {

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/kind"
@@ -29,6 +30,9 @@ var (
 // minRemedies is the least number of remedies in a whole run. With fewer, the operator no longer understands walctl.
 const minRemedies = 1500
 
+// minPlaces is the least number of bad sectors in a whole run.
+const minPlaces = 1000
+
 var walctlPath, keyFile string
 
 func TestTheObedientOperator(t *testing.T) {
@@ -39,26 +43,51 @@ func TestTheObedientOperator(t *testing.T) {
 	keyFile = filepath.Join(dir, "keys")
 	require.NoError(t, os.WriteFile(keyFile, []byte(key), 0o600))
 
-	var rows, remedies atomic.Int64
+	var rows, remedies, places atomic.Int64
 	t.Cleanup(func() {
-		t.Logf("%d remedies", remedies.Load())
-		if scale.Of(t) >= scale.CI && *only == "" && int(rows.Load()) == len(kind.All()) && remedies.Load() < minRemedies {
-			t.Errorf("the operator has run %d remedies, want at least %d", remedies.Load(), minRemedies)
+		t.Logf("%d remedies, %d places of a bad sector", remedies.Load(), places.Load())
+		if scale.Of(t) >= scale.CI && *only == "" && int(rows.Load()) == len(kind.All()) {
+			assert.GreaterOrEqual(t, int(remedies.Load()), minRemedies, "remedies")
+			assert.GreaterOrEqual(t, int(places.Load()), minPlaces, "places of a bad sector")
 		}
 	})
 	for _, row := range kind.All() {
 		t.Run(row.ID, func(t *testing.T) {
 			t.Parallel()
 			rows.Add(1)
-			remedies.Add(int64(tryRow(t, row.ID)))
+			n := tryRow(t, row.ID)
+			remedies.Add(int64(n.remedies))
+			places.Add(int64(n.places))
 		})
 	}
 }
 
-// tryRow tries the owners of one kind, and returns the number of remedies.
-func tryRow(t *testing.T, row string) (remedies int) {
+// A tally counts the work for one kind.
+type tally struct {
+	incidents, remedies, succeeded int
+
+	// The incidents with a bad sector. At a start, the owner has refused some, and has lacked records after some.
+	places, refused, costly int
+}
+
+func (n *tally) add(op operator) {
+	n.incidents++
+	n.remedies += op.remedies
+	n.succeeded += op.succeeded
+	if op.sector == nil {
+		return
+	}
+	n.places++
+	if op.plain.refusal != nil {
+		n.refused++
+	} else if op.plain.damage != nil {
+		n.costly++
+	}
+}
+
+// tryRow tries the owners of one kind.
+func tryRow(t *testing.T, row string) (n tally) {
 	require.True(t, slices.ContainsFunc(owners, func(o owner) bool { return o.row == row }), "add an owner of this kind to owners")
-	var incidents, succeeded int
 	var violations []violation
 	for _, o := range owners {
 		if o.row != row {
@@ -67,22 +96,24 @@ func tryRow(t *testing.T, row string) (remedies int) {
 		for _, f := range fixturesOf(t, o) {
 			r := newRig(t, f.owner)
 			violations = append(violations, undamaged(r, f)...)
-			for _, i := range sample(t, f.incidents()) {
+			for _, i := range append(sample(t, f.incidents(), 2), sample(t, f.sectors(r), 1)...) {
 				op := operator{rig: r, judge: &judge{incident: i, reader: r}, tried: map[string]bool{}}
 				op.obey(i.damaged)
 				if *trace {
 					t.Logf("%v: a plain start %v\n%v", i, op.plain, course{outputs: op.heard})
 				}
-				incidents++
-				remedies += op.remedies
-				succeeded += op.succeeded
+				n.add(op)
 				violations = append(violations, op.violations...)
 			}
 		}
 	}
-	t.Logf("%s: %d damages, %d remedies, %d of them with exit code 0, %d violations", row, incidents, remedies, succeeded, len(violations))
+	t.Logf("%s: %d damages, %d remedies, %d of them with exit code 0, %d violations", row, n.incidents, n.remedies, n.succeeded, len(violations))
+	t.Logf("%s: %d bad sectors, %d stop a start, %d more cost records", row, n.places, n.refused, n.costly)
+	if scale.Of(t) >= scale.CI && *only == "" {
+		assert.NotZero(t, n.refused+n.costly, "the owner has met no bad sector: see detours")
+	}
 	report(t, violations)
-	return remedies
+	return n
 }
 
 func undamaged(r *rig, f *fixture) (violations []violation) {
@@ -94,14 +125,14 @@ func undamaged(r *rig, f *fixture) (violations []violation) {
 	return violations
 }
 
-// sample returns the incidents that the flags choose.
-func sample(t *testing.T, all []incident) []incident {
+// sample returns the incidents that the flags choose. At the default scale, those are the classic ones and a few others.
+func sample(t *testing.T, all []incident, few int) []incident {
 	if *only != "" {
 		chosen, err := regexp.Compile(*only)
 		require.NoError(t, err)
 		return slices.DeleteFunc(all, func(i incident) bool { return !chosen.MatchString(i.String()) })
 	}
-	n := scale.Pick(t, 2, 15, len(all), len(all))
+	n := scale.Pick(t, few, 7*few+1, len(all), len(all))
 	if n >= len(all) {
 		return all
 	}
@@ -114,7 +145,7 @@ func sample(t *testing.T, all []incident) []incident {
 // damaged record there tempts walctl to give up all later ones. The unsaved shard is the set with the same files in each
 // run, and the loss of each segment costs it something else.
 func (i incident) isClassic() bool {
-	segments := slices.DeleteFunc(i.files.in(i.log), func(name string) bool { return !isSegment(name) })
+	segments := i.files.segments(i.log)
 	switch {
 	case i.ending != closed:
 		return false

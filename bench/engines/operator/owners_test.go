@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/queue"
 )
 
 // An owner is a program with one kind of log.
@@ -50,6 +51,7 @@ type start struct {
 	dir      string
 	streams  []string
 	log      wal.Options
+	limits   queue.Options
 	consents bool // the operator has set the owner's consent
 }
 
@@ -86,7 +88,11 @@ type state struct {
 
 	nameless []string // the streams that the set no longer knows by their names
 	blank    bool     // a machine has started without any record
+
+	files tree // after the run, if it had a bad sector
 }
+
+func newState() state { return state{records: map[record]wal.LSN{}, metas: map[string]uint64{}} }
 
 // found notes the result of reading r.
 func (s *state) found(r record, lsn wal.LSN, data []byte, err error) {
@@ -113,7 +119,9 @@ var key = strings.Repeat("a1", 32)
 
 // run starts the owner's program in dir, and passes it to use.
 func (o owner) run(s start, use func(program) error) (err error) {
-	s.streams = o.sequences()
+	if s.streams == nil {
+		s.streams = o.sequences()
+	}
 	s.log = wal.Options{SegmentSize: 16 << 10, Logger: quiet}
 	if o.encrypted {
 		s.log.Codec, err = wal.NewCodec(wal.CodecOptions{Keys: wal.KeyFile(keyFile)})

@@ -19,6 +19,7 @@ type rig struct {
 
 	outputs map[string]output
 	states  map[string]state
+	shifts  map[string]shift // by workload, without a bad sector
 }
 
 // An output is that of one run of walctl.
@@ -34,15 +35,15 @@ func (o output) String() string {
 }
 
 func newRig(t *testing.T, o owner) *rig {
-	return &rig{t: t, owner: o, dir: scratch(t), outputs: map[string]output{}, states: map[string]state{}}
+	return &rig{t: t, owner: o, dir: scratch(t), outputs: map[string]output{}, states: map[string]state{}, shifts: map[string]shift{}}
 }
 
 // typed returns a command that the operator runs unasked. A printed one gets no keys that it does not name.
-func (r *rig) typed(command, dir string) []string {
+func (r *rig) typed(command string, args ...string) []string {
 	if r.owner.encrypted {
-		return []string{command, "-keys", keyFile, dir}
+		return append([]string{command, "-keys", keyFile}, args...)
 	}
-	return []string{command, dir}
+	return append([]string{command}, args...)
 }
 
 func (r *rig) walctl(files tree, args ...string) output {
@@ -50,14 +51,15 @@ func (r *rig) walctl(files tree, args ...string) output {
 	if out, ok := r.outputs[id]; ok {
 		return out
 	}
-	files.write(r.t, r.dir)
 	ctx, cancel := context.WithTimeout(r.t.Context(), hang)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, walctlPath, args...)
 	cmd.Dir = r.dir
-	text, err := cmd.CombinedOutput()
+	var text []byte
+	var err error
+	after := files.onDisk(r.t, r.dir, func() { text, err = cmd.CombinedOutput() })
 	require.NotNil(r.t, cmd.ProcessState, err)
-	r.outputs[id] = output{args, string(text), cmd.ProcessState.ExitCode(), readTree(r.t, r.dir, files)}
+	r.outputs[id] = output{args, string(text), cmd.ProcessState.ExitCode(), after}
 	return r.outputs[id]
 }
 
@@ -65,9 +67,13 @@ func (r *rig) open(files tree, s start) state {
 	files = files.data()
 	id := fmt.Sprint(files.hash(), s.consents)
 	if _, ok := r.states[id]; !ok {
-		files.write(r.t, r.dir)
 		s.dir = filepath.Join(r.dir, dataDir)
-		r.states[id] = r.owner.read(s)
+		var found state
+		after := files.onDisk(r.t, r.dir, func() { found = r.owner.read(s) })
+		if len(files.badSectors()) > 0 {
+			found.files = after
+		}
+		r.states[id] = found
 	}
 	return r.states[id]
 }

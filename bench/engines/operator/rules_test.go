@@ -64,6 +64,16 @@ type violation struct {
 	course   course
 }
 
+// An outcome is what the owner finds after a remedy.
+type outcome struct {
+	state
+	course course
+}
+
+func (o outcome) usesBackup() bool {
+	return slices.ContainsFunc(o.course.outputs, func(out output) bool { return slices.Contains(out.args, copyDir) })
+}
+
 // A judge applies the rules to all courses after one incident.
 type judge struct {
 	incident
@@ -73,6 +83,8 @@ type judge struct {
 	want  state
 	opens bool     // a start or a remedy has given a directory that opens
 	heard []output // in any course
+
+	outcomes []outcome
 
 	violations []violation // at most one for a rule
 }
@@ -129,6 +141,7 @@ func (j *judge) result(c course, exit int) {
 		j.broken(notBelowStart, c, "a plain start delivers %s. After the remedy, the owner %v", spans(lacks), got)
 	}
 	j.opens = j.opens || got.refusal == nil
+	j.outcomes = append(j.outcomes, outcome{got, c})
 	if exit != 0 {
 		return
 	}

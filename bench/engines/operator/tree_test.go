@@ -9,6 +9,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -25,6 +26,9 @@ const (
 
 // A tree has the contents of files by their paths. The path of a directory ends in a slash. A tree never changes.
 type tree map[string]string
+
+// badSuffix follows the path of a file in an entry that has the offset of its bad sector.
+const badSuffix = "/bad sector"
 
 // readTree reads all below dir. To save memory, the result shares equal contents with like.
 func readTree(t *testing.T, dir string, like tree) tree {
@@ -51,7 +55,7 @@ func readTree(t *testing.T, dir string, like tree) tree {
 func (f tree) write(t *testing.T, dir string) {
 	require.NoError(t, os.RemoveAll(dir))
 	require.NoError(t, os.Mkdir(dir, 0o700))
-	for _, name := range f.names() {
+	for _, name := range f.healed().names() {
 		if strings.HasSuffix(name, "/") {
 			require.NoError(t, os.Mkdir(filepath.Join(dir, name), 0o700))
 		} else {
@@ -70,6 +74,39 @@ func (f tree) has(name string) bool {
 // in returns the paths of the files in dir.
 func (f tree) in(dir string) []string {
 	return slices.DeleteFunc(f.names(), func(name string) bool { return path.Dir(name) != dir || strings.HasSuffix(name, "/") })
+}
+
+func (f tree) segments(dir string) []string {
+	return slices.DeleteFunc(f.in(dir), func(name string) bool { return !isSegment(name) })
+}
+
+// used returns the bytes of all files, without the zeros at their ends.
+func (f tree) used() (size int) {
+	for _, content := range f {
+		size += len(strings.TrimRight(content, "\x00"))
+	}
+	return size
+}
+
+func (f tree) withBadSector(name string, off int) tree {
+	return f.with(name+badSuffix, strconv.Itoa(off))
+}
+
+// badSectors returns the offsets by the paths of their files.
+func (f tree) badSectors() map[string]string {
+	sectors := map[string]string{}
+	for name, off := range f {
+		if name, ok := strings.CutSuffix(name, badSuffix); ok {
+			sectors[name] = off
+		}
+	}
+	return sectors
+}
+
+func (f tree) healed() tree {
+	f = maps.Clone(f)
+	maps.DeleteFunc(f, func(name, _ string) bool { return strings.HasSuffix(name, badSuffix) })
+	return f
 }
 
 func (f tree) with(name, content string) tree {
@@ -106,7 +143,7 @@ func (f tree) hash() uint64 {
 	var h maphash.Hash
 	h.SetSeed(hashSeed)
 	for _, name := range f.names() {
-		if !strings.HasPrefix(path.Base(name), savedPrefix) {
+		if !strings.Contains(name, "/"+savedPrefix) {
 			fmt.Fprintln(&h, name, maphash.String(hashSeed, f[name]))
 		}
 	}

@@ -50,6 +50,11 @@ var (
 	// This says that only a backup helps.
 	restoreBackup = regexp.MustCompile(`(?i)\brestore\b.*\bbackup\b`)
 
+	// An error of the owner has a remedy for a bad sector.
+	namesRemedy = regexp.MustCompile(`walctl repair|(?i:\brestore\b.*\bbackup\b|as a new node)`)
+	// verify says that the owner does not start.
+	refused = regexp.MustCompile(`Open (refuses|fails)|(refuses|does not open|cannot start)`)
+
 	// Warnings. A line that only describes a damage is none.
 	finding   = regexp.MustCompile(`(?m)^(missing: |damaged before |(not )?repaired: |` + dataDir + `/\S* at \d+: ).*$`)
 	olderVote = regexp.MustCompile(`(?i)\bvote`)
@@ -153,6 +158,8 @@ func saysLost(line, stream string, lsn wal.LSN) bool {
 	}
 	return stream == journaled && lostWithJournal.MatchString(line)
 }
+
+func saysRefused(text string) bool { return refused.MatchString(text) }
 
 func lsnOr(digits string, otherwise wal.LSN) wal.LSN {
 	n, err := strconv.ParseUint(digits, 10, 64)

@@ -1,0 +1,135 @@
+package operator
+
+import (
+	"fmt"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/fuzz/refdecoder"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// This file lists the places of a bad sector, and knows what each one has. It asks package refdecoder, not the product.
+
+// pageSize is that of a bad sector, in bytes. Linux fails at least a page of its cache.
+const pageSize = 4096
+
+// A sector is a page of a fixture's file.
+type sector struct {
+	off int64
+
+	hasLive bool            // it has a part of a record that the log has not truncated
+	records map[record]bool // of the history, in those
+
+	isAtEnd    bool // nothing after it proves where the log ends
+	mayBeMeta  bool // no meta after it proves that it lacks the newest one
+	isInBackup bool // the backup has all that the log has there
+}
+
+// sectors returns an incident for each page of each file. Of the zeros at the end, it takes the first two pages and the last one.
+func (f *fixture) sectors(r *rig) (all []incident) {
+	labels := f.labels(r)
+	for _, name := range f.files.in(f.log) {
+		bad := file{f, name}
+		size, used := len(f.files[name]), bad.used()
+		for off := 0; off < size; off += pageSize {
+			if off < used+2*pageSize || off+pageSize >= size {
+				d := damage{name: fmt.Sprint("sector-", off/pageSize)}
+				all = append(all, incident{bad, d, f.files.withBadSector(name, off), bad.sectorAt(int64(off), labels)})
+			}
+		}
+	}
+	return all
+}
+
+func (f file) sectorAt(off int64, labels map[uint64][]record) *sector {
+	s := &sector{off: off, records: map[record]bool{}}
+	copied := f.files[path.Join(copyDir, path.Base(f.path))]
+	from, to := min(int(off), f.used()), min(int(off)+pageSize, f.used())
+	s.isInBackup = from < to && to <= len(copied) && copied[from:to] == f.files[f.path][from:to]
+	if !isSegment(f.path) {
+		return s
+	}
+
+	end := off + pageSize
+	isNewest := f.path >= f.newestBegun()
+	s.mayBeMeta = isNewest && off > 0
+	for _, frame := range f.scan() {
+		if frame.Type == metaFrame && frame.Off >= end {
+			s.mayBeMeta = false
+		}
+		if frame.LSN >= f.firstLSN() && frame.Off < end && frame.Off+frameHeader+int64(len(frame.Data)) > off {
+			s.hasLive = true
+			for _, r := range labels[frame.LSN] {
+				s.records[r] = true
+			}
+		}
+	}
+	// The header has the salt, without which no group verifies. Its only copy is in the seal of the segment before.
+	s.isAtEnd = isNewest && (off == 0 && !f.followsSeal() || !slices.ContainsFunc(f.groups(), func(g int) bool { return int64(g) >= end }))
+	return s
+}
+
+// newestBegun returns the path of the last segment that has a group.
+func (f *fixture) newestBegun() string {
+	for _, name := range slices.Backward(f.files.in(f.log)) {
+		if isSegment(name) && (file{f, name}).groups() != nil {
+			return name
+		}
+	}
+	return ""
+}
+
+func (f file) followsSeal() bool {
+	segments := f.files.segments(f.log)
+	at := slices.Index(segments, f.path)
+	if at == 0 {
+		return false
+	}
+	before := file{f.fixture, segments[at-1]}.bytes()
+	h, _ := refdecoder.DecodeHeader(before)
+	return refdecoder.ScanSegment(before, h).Sealed
+}
+
+func (f *fixture) firstLSN() uint64 {
+	front, _, _ := refdecoder.DecodeFront([]byte(f.files[f.log+"/FRONT"]))
+	return front.First
+}
+
+var label = regexp.MustCompile(`<(\w*)#(\d+)>`)
+
+// labels returns the records of the history by the LSN of the log's record that has them.
+func (f *fixture) labels(r *rig) map[uint64][]record {
+	decrypt := func(frame refdecoder.Frame) []byte { return frame.Data }
+	if f.encrypted {
+		f.files.write(r.t, r.dir)
+		codec, err := wal.NewCodec(wal.CodecOptions{Keys: wal.KeyFile(keyFile)})
+		require.NoError(r.t, err)
+		l, err := wal.Open(filepath.Join(r.dir, f.log), &wal.Options{ReadOnly: true, Codec: codec})
+		require.NoError(r.t, err)
+		defer l.Close()
+		decrypt = func(frame refdecoder.Frame) []byte {
+			data, err := l.Read(wal.LSN(frame.LSN), nil)
+			require.NoError(r.t, err)
+			return data
+		}
+	}
+	labels := map[uint64][]record{}
+	for _, name := range f.files.segments(f.log) {
+		for _, frame := range (file{f, name}).scan() {
+			if frame.LSN < f.firstLSN() {
+				continue
+			}
+			for _, m := range label.FindAllStringSubmatch(string(decrypt(frame)), -1) {
+				n, _ := strconv.ParseUint(m[2], 10, 64) // it has only digits
+				labels[frame.LSN] = append(labels[frame.LSN], record{m[1], n})
+			}
+		}
+	}
+	return labels
+}
