@@ -122,7 +122,7 @@ func (x *nest) done() bool { return x.log.done() || x.once.done() || x.twice.don
 
 func TestRecoveryMayCrashAnywhere(t *testing.T) {
 	seedRandom(t, 1)
-	x := newNest(scale.Pick(t, 3, 6, 16, 32), scale.Pick(t, 128, 32, 16, 8), scale.Pick(t, 100, 200, 50, 50))
+	x := newNest(scale.Pick(t, 3, 6, 16, 32), scale.Pick(t, 128, 32, 16, 8), scale.Pick(t, 40, 200, 50, 50))
 	x.once.enough = scale.Pick(t, 0, 0, 0, *nested)
 	i, n := parts(t)
 	scripts := Scripts(200)

@@ -320,7 +320,7 @@ func unreadable(t *testing.T, c *corpus) (n int) {
 		calls := faulty.Calls()
 		require.NotZero(t, calls)
 		for at := range calls {
-			faulty.Set(memfs.Fault{Match: reads, At: at, Err: syscall.EIO})
+			faulty.Set(memfs.Fault{Match: reads, At: at, Err: syscall.EIO, Sticky: true})
 			err := run(faulty)
 			require.ErrorIs(t, err, syscall.EIO, "%s: call %d of %d", what, at, calls)
 			require.False(t, errors.Is(err, wal.ErrCorrupt), "%s: call %d: a read error is no damage: %v", what, at, err)

@@ -84,16 +84,15 @@ func TestSegmentsAreScannedAtOnce(t *testing.T) {
 	})
 }
 
-// TestAReadErrorOfAScanAheadIsAReadError although the file could be read again.
 func TestAReadErrorOfAScanAheadIsAReadError(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
 	for id := range uint64(7) {
 		d, _ := long(t)
 		faulty := memfs.NewFaulty(d.fs)
-		faulty.Set(memfs.Fault{Match: func(c vfs.Call) bool { return ofScan(c) && c.Name == segment.Path("log", id+1) }})
+		faulty.Set(memfs.Fault{Err: syscall.ENXIO, Match: func(c vfs.Call) bool { return ofScan(c) && c.Name == segment.Path("log", id+1) }})
 		p, err := Examine(Config{FS: faulty, Dir: "log", Full: true, aheadLeast: 1})
 		require.Equal(t, 1, faulty.Hits())
-		require.ErrorIs(t, err, syscall.EIO)
+		require.ErrorIs(t, err, syscall.ENXIO)
 		require.Nil(t, p)
 	}
 }
@@ -121,7 +120,7 @@ func TestNothingGoesOnBehindAnExamination(t *testing.T) {
 		}
 		d, _ := long(t)
 		faulty := memfs.NewFaulty(d.fs)
-		faulty.Set(memfs.Fault{Match: func(c vfs.Call) bool { return ofScan(c) && c.Name == segment.Path("log", 6) }})
+		faulty.Set(memfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == vfs.ReadAt && c.Off > 0 && c.Name == segment.Path("log", 6) }})
 		fsys := new(slow).on(faulty)
 		_, err := fsys.examine()
 		require.ErrorIs(t, err, syscall.EIO)

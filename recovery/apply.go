@@ -106,6 +106,9 @@ func (p *Plan) Apply() error {
 	if p.refusal != nil {
 		return p.refusal
 	}
+	if p.Hidden != nil {
+		return p.Hidden
+	}
 	return p.end(p.all())
 }
 
@@ -165,7 +168,7 @@ func (p *Plan) apply(s step) error {
 		return err
 	}
 	if s.kind == stepRewrite {
-		err = rewrite(file, s.from, s.to)
+		err = rewrite(file, path, s.from, s.to)
 	}
 	if err == nil && s.header != nil {
 		const second = segment.HeaderSize / 2
@@ -196,11 +199,15 @@ const rewriteChunk = 1 << 20
 
 // rewrite writes the bytes of [from, to) where they are, and changes no others. So a backup made of
 // hard links reads the same after it.
-func rewrite(file vfs.File, from, to int64) error {
+func rewrite(file vfs.File, path string, from, to int64) error {
 	buf := make([]byte, min(rewriteChunk, to-from))
 	for off := from; off < to; off += int64(len(buf)) {
 		b := buf[:min(int64(len(buf)), to-off)]
-		if _, err := file.ReadAt(b, off); err != nil {
+		n, err := file.ReadAt(b, off)
+		if vfs.IsUnreadable(err) {
+			return &segment.UnreadableError{Path: path, Offset: off + int64(n), Err: err}
+		}
+		if err != nil {
 			return err
 		}
 		if _, err := file.WriteAt(b, off); err != nil {
@@ -231,7 +238,7 @@ func SettleIf(cfg Config, accept func(*Plan) error) (*Plan, error) {
 	}
 	for range settleTries {
 		p.Report.Flipped = flipped
-		if p.refusal != nil || len(p.all()) == 0 && !p.Renew {
+		if p.refusal != nil || p.Hidden != nil || len(p.all()) == 0 && !p.Renew {
 			return p, p.Apply()
 		}
 		if err := p.applyAll(slices.Concat(p.front, p.repairs)); err != nil {

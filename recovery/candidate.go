@@ -20,7 +20,8 @@ type segmentFile struct {
 	linked bool  // the file has another name, as in a backup made of hard links
 	least  int64 // a smaller Size is damage, unless a seal or a later segment allows it
 
-	head *rebuilt // nil: Header and First are from the file
+	head   *rebuilt // nil: Header and First are from the file
+	hidden bool     // the opening step cannot be read
 }
 
 // candidate is an open file that may be a segment of the log. Its opening step has been read.
@@ -56,6 +57,9 @@ func (p *Plan) openFile(id uint64) (*candidate, error) {
 		c.Size, c.linked = info.Size, info.Links > 1
 		err = c.readHead()
 	}
+	if h := p.cfg.holes; h != nil {
+		c.ReaderAt = h.of(id).Around(file)
+	}
 	if err != nil {
 		_ = file.Close()
 		return nil, err
@@ -65,7 +69,11 @@ func (p *Plan) openFile(id uint64) (*candidate, error) {
 
 func (c *candidate) readHead() error {
 	var err error
-	if c.Header, err = segment.ReadHeader(c, c.Path, c.ID); err == nil {
+	c.Header, err = segment.ReadHeader(c, c.Path, c.ID)
+	if errors.Is(err, segment.ErrUnreadable) && c.plan.cfg.holes != nil {
+		err = c.rebuildHeader(err)
+	}
+	if err == nil {
 		c.headErr = c.foreign()
 	} else if !errors.As(err, &c.headErr) {
 		return err
@@ -78,6 +86,11 @@ func (c *candidate) readHead() error {
 		c.least = c.plan.Front.Length
 	}
 	if err = c.ReadFirst(c.Size); errors.As(err, &c.openErr) {
+		return nil
+	}
+	var hole *segment.UnreadableError
+	if c.plan.cfg.holes != nil && errors.As(err, &hole) {
+		c.hideOpening(hole)
 		return nil
 	}
 	return err
@@ -128,6 +141,7 @@ func (c *candidate) scan(pin *segment.Pin) (*Scan, error) {
 func (c *candidate) newScan(sc *segment.Scanner, pin *segment.Pin) *Scan {
 	s := scanOf(c.segmentFile)
 	s.sc, s.pin, s.live = sc, pin, c.plan.cfg.Live
+	s.holes = c.plan.cfg.holes
 	if c.ID <= c.plan.Front.Newest { // else a reset may have begun it
 		s.frontLSN, s.passes = c.plan.Front.First, c.plan.cfg.Mode == PointInTime
 	}

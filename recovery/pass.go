@@ -137,6 +137,7 @@ func (s *Scan) passGap() bool {
 	group := s.sc.Group()
 	groupEnd, _ := s.sc.GroupEnd()
 	s.exhausted = !s.sc.Resume()
+	s.blameGap(stop.Off)
 	if s.exhausted || s.sc.Off() >= groupEnd {
 		at.EndLSN = max(at.EndLSN, s.groupLast)
 	}

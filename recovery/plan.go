@@ -68,7 +68,12 @@ type Config struct {
 	// comment. It has no effect with Full, or in another mode.
 	PassDamage bool
 
-	aheadLeast int64 // for tests: replaces the constant
+	// Partial says that the caller only reads. If a bad sector may hide the end of the log, the examination
+	// then returns no error, but a plan with [Plan.Hidden].
+	Partial bool
+
+	holes      *holes // nil: a bad sector ends the examination
+	aheadLeast int64  // for tests: replaces the constant
 }
 
 // Plan is the result of an examination: what the log is, and the steps that would repair it.
@@ -107,6 +112,10 @@ type Plan struct {
 	// journal may have newer records than the directory.
 	JournalMark string
 
+	// Hidden is not nil if a bad sector may hide records after Report.Last, or a newer meta: see [Config.Partial].
+	// Such a plan cannot be applied.
+	Hidden *segment.UnreadableError
+
 	// Surplus lists what the directory of a checkpoint has outside of it, oldest first. The recovery sets it aside.
 	Surplus []Surplus
 
@@ -144,8 +153,8 @@ type cut struct {
 // Inspect verifies the log in dir on the operating system's file system, with several goroutines.
 // It returns what the log is, and the plan that would repair it. Inspect takes no lock, changes
 // nothing, and may run beside a writer. Damage is not an error: the report lists it, and
-// [Plan.Refusal] is the error that Open would return. The error is one of the file system, or a
-// [segment.VersionError] for a log that a newer version wrote.
+// [Plan.Refusal] is the error that Open would return. The error is a [segment.UnreadableError], another
+// one of the file system, or a [segment.VersionError] for a log that a newer version wrote.
 //
 // Inspect flips no bit back. If the tail is ambiguous, Open may do that. It then keeps more records,
 // or refuses the log for damage that the bit has hidden.
@@ -173,6 +182,15 @@ func Examine(cfg Config) (*Plan, error) {
 	if cfg.Mode != Strict {
 		cfg.Full = true
 	}
+	p, err := examineFiles(cfg)
+	if errors.Is(err, segment.ErrUnreadable) && cfg.holes == nil {
+		return examineAround(cfg, err)
+	}
+	return p, err
+}
+
+// examineFiles is Examine without the rules for bad sectors.
+func examineFiles(cfg Config) (*Plan, error) {
 	if cfg.Live {
 		return examineLive(cfg)
 	}

@@ -104,7 +104,7 @@ func (c *candidate) rebuild(durable uint64) error {
 		}
 	}
 	ok, err := f.rebuildOpening(p.Front.First, end)
-	if ok {
+	if ok && (!f.hidden || p.cfg.holes.follows(p.Front, &f)) {
 		c.segmentFile, c.headErr, c.openErr = f, nil, nil
 		p.notePassed(&damage)
 	}

@@ -54,7 +54,7 @@ type Report struct {
 	Rewritten int64 // bytes rewritten and synced, since no watermark proves them durable
 
 	NewestMeta   []byte                  // PointInTime: the newest meta that verifies; the one in force may be older
-	FrontDamaged bool                    // one slot of FRONT does not verify; the other one does
+	FrontDamaged bool                    // one slot of FRONT does not verify, or cannot be read; the other one counts
 	Removed      []string                // names of files that are not part of the log any more
 	Quarantined  []string                // names of segments that were set aside: after damage, or as a [Surplus]
 	Strays       []string                // names of files that never were part of the log; they are left alone
@@ -67,8 +67,11 @@ type Report struct {
 	// up to, and without, its Next. If Next is 0, only a read can tell. Reads may find more damage in older
 	// segments. A later recovery may list the same damage again.
 	Passed      []*segment.CorruptError
-	EndUnknown  bool // with Passed: any number of records after Last may be lost, and new records get their LSNs
-	MetaUnknown bool // with Passed: the newest meta may be lost; an older one is in force then, or none
+	EndUnknown  bool // with Passed or Plan.Hidden: any number of records after Last may be lost, and new records get their LSNs
+	MetaUnknown bool // with Passed or Unreadable: the newest meta may be lost; an older one is in force then, or none
+
+	// Unreadable lists the bad sectors that the examination has met in segments, oldest first. Their records stay in the log.
+	Unreadable []*segment.UnreadableError
 }
 
 // String returns the report as lines of text.
@@ -95,6 +98,9 @@ func (r Report) String() string {
 	}
 	for _, c := range r.Passed {
 		add(true, "pass damage: %v", c)
+	}
+	for _, u := range r.Unreadable {
+		add(true, "unreadable: %v", u)
 	}
 	add(r.EndUnknown, "an unknown number of records after LSN %d may be lost", r.Last)
 	add(r.MetaUnknown, "%s", "the newest meta may be lost")

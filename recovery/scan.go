@@ -59,6 +59,7 @@ type Scan struct {
 	live     bool             // a writer may be changing the file
 	frontLSN LSN              // the log's first LSN, if FRONT knows the segment; the records before it were durable
 	closedAt int64            // where FRONT says that Close or a recovery has ended it: all before was synced; 0: not known
+	holes    *holes           // of the examination; may be nil
 	passes   bool             // damage to records before frontLSN does not end the scan: PointInTime
 
 	// The state of the scan.
@@ -113,6 +114,10 @@ func scanOf(f segmentFile) *Scan {
 	}
 	return s
 }
+
+// HasOwnHead reports whether Header and First are from the file. Otherwise a bad sector hides the opening group, and
+// First is a guess.
+func (s *Scan) HasOwnHead() bool { return !s.hidden }
 
 // endAt ends the segment at e.
 func (s *Scan) endAt(e ending) {
@@ -325,6 +330,9 @@ func (s *Scan) checkReplaced() error {
 	h, err := segment.ReadHeader(s, s.Path, s.ID)
 	if err != nil && !errors.Is(err, segment.ErrCorrupt) {
 		return err
+	}
+	if s.holes.has(s.ID, 0, segment.HeaderSize) {
+		return nil
 	}
 	if err != nil || h.Salt != s.Header.Salt {
 		return errMoved

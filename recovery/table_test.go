@@ -35,9 +35,9 @@ func TestAFileThatCannotBeReadFails(t *testing.T) {
 	require.ErrorIs(t, err, syscall.EIO)
 }
 
-// TestEveryReadThatFailsIsAnError fails each read of an examination, in each mode,
+// TestNoReadThatFailsChangesThePlan fails each read of an examination once, in each mode,
 // of a log in which all kinds of scans are made.
-func TestEveryReadThatFailsIsAnError(t *testing.T) {
+func TestNoReadThatFailsChangesThePlan(t *testing.T) {
 	d, faulty := newFaultyDir(t)
 	a := d.root(1, 1, 2).sync().group(1)
 	b := a.next(2, 2).group(1)
@@ -45,6 +45,9 @@ func TestEveryReadThatFailsIsAnError(t *testing.T) {
 	d.ready(4)
 	before := d.image()
 	for n, mode := range []Mode{Strict, Paranoid, PointInTime, Paranoid} {
+		faulty.Clear()
+		want, err := Examine(Config{FS: d.fs, Dir: "log", Mode: mode})
+		require.NoError(t, err)
 		failed := 0
 		for at := 0; ; at++ {
 			faulty.Set(memfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.ReadAt || c.Op == vfs.Stat || c.Op == vfs.Open }, At: at})
@@ -53,10 +56,14 @@ func TestEveryReadThatFailsIsAnError(t *testing.T) {
 				require.NoError(t, err)
 				break
 			}
+			failed++
+			if err == nil { // a second try has succeeded
+				require.Equal(t, want.Report, p.Report, "mode %d, call %d", mode, at)
+				continue
+			}
 			require.ErrorIs(t, err, syscall.EIO, "mode %d, call %d", mode, at)
 			require.NotErrorIs(t, err, segment.ErrCorrupt)
 			require.Nil(t, p)
-			failed++
 		}
 		require.Greater(t, failed, 20)
 	}

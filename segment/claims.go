@@ -40,7 +40,7 @@ func (s *Scanner) Claims(f *File, off, size int64) (Claims, error) {
 	for off < size {
 		n, err := f.ReadAt(buf[:min(int64(len(buf)), size-off)], off)
 		if err != nil && err != io.EOF {
-			return c, err
+			return c, readError(f.Path, off+int64(n), err)
 		}
 		end := off + int64(n)
 		next := (end - GroupHeaderSize) / sector * sector // a header may begin in the last 63 bytes

@@ -318,7 +318,8 @@
 //	144   proved      u64       bytes of newest that a recovery has made durable; at most 2^35
 //	152   ready       u64       the salt of a segment without groups that a writer has left for
 //	                            the next one; 0: none
-//	160   -           3928      zero
+//	160   salt        u64       a hint: the salt of newest, if its opening group verifies with it
+//	168   -           3920      zero
 //	4088  checksum    u64       H(bytes 0 to 4087 || offset of the slot as u64)
 //
 // A log exists if FRONT does. Its newest segment is the one with the highest id whose opening group

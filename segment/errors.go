@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 // LSN is the number of a record: that of the record before it plus one. No record has LSN 0.
@@ -89,6 +91,14 @@ func (e *UnreadableError) Is(target error) bool { return target == ErrUnreadable
 
 // Unwrap returns the error of the file system.
 func (e *UnreadableError) Unwrap() error { return e.Err }
+
+// readError returns err, with which a read at off has failed. An error of the disk becomes an [UnreadableError].
+func readError(path string, off int64, err error) error {
+	if !vfs.IsUnreadable(err) || errors.Is(err, ErrUnreadable) {
+		return err
+	}
+	return &UnreadableError{Path: path, Offset: off, Err: err}
+}
 
 // VersionError says which file is of a newer version, and which part of it is unknown. Use a newer
 // version of this module to read the file.

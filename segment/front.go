@@ -19,6 +19,9 @@ type Front struct {
 	Oldest uint64 // segments with a lower id are leftovers
 	Newest uint64 // the newest segment when this was written
 
+	// The salt of segment Newest, for a reader that cannot read its header. 0: not known.
+	NewestSalt uint64
+
 	// The file of segment Newest has grown to this size, in bytes. 0: it is not known to have grown.
 	NewestSize int64
 
@@ -46,6 +49,7 @@ type Front struct {
 	off        int64 // of the slot that is newer
 	settled    bool  // both slots say the same
 	bare       bool  // the file has given its spare space back
+	unreadable bool  // the disk cannot read a slot
 }
 
 // Settled reports whether both slots were valid and said the same. Then that is durable, since
@@ -68,6 +72,7 @@ func (f Front) Slot() (off, end int64) { return f.off, f.off + slotSize }
 // content returns f without its fields about the slots.
 func (f Front) content() Front {
 	f.generation, f.off, f.settled, f.bare = 0, 0, false, false
+	f.unreadable = false
 	return f
 }
 
@@ -92,6 +97,7 @@ const (
 	frtNewestSize = 136
 	frtProved     = 144
 	frtReady      = 152
+	frtNewestSalt = 160
 	frtSum        = slotSize - 8
 )
 
@@ -117,6 +123,7 @@ func (f Front) encode(off int64) []byte {
 	binary.LittleEndian.PutUint64(b[frtNewestSize:], uint64(f.NewestSize))
 	binary.LittleEndian.PutUint64(b[frtProved:], uint64(f.Proved))
 	binary.LittleEndian.PutUint64(b[frtReady:], f.Ready)
+	binary.LittleEndian.PutUint64(b[frtNewestSalt:], f.NewestSalt)
 	f.encodeEnd(b)
 	f.encodeCodecs(b)
 	binary.LittleEndian.PutUint64(b[frtSum:], slotSum(b, off))
@@ -183,6 +190,7 @@ func decodeSlot(b []byte) Front {
 		Oldest:     binary.LittleEndian.Uint64(b[frtOldest:]),
 		Newest:     binary.LittleEndian.Uint64(b[frtNewest:]),
 		NewestSize: int64(binary.LittleEndian.Uint64(b[frtNewestSize:])),
+		NewestSalt: binary.LittleEndian.Uint64(b[frtNewestSalt:]),
 		Proved:     int64(binary.LittleEndian.Uint64(b[frtProved:])),
 		Ready:      binary.LittleEndian.Uint64(b[frtReady:]),
 		Trimmed:    binary.LittleEndian.Uint64(b[frtTrimmed:]),
@@ -194,19 +202,25 @@ func decodeSlot(b []byte) Front {
 	return f
 }
 
-// ReadFront reads FRONT through r, and fails as [DecodeFront] does. Any other error is that of r.
+// ReadFront reads FRONT through r, and fails as [DecodeFront] does. A slot that cannot be read counts as
+// one that does not verify. If the other one does not verify either, the error is an [UnreadableError]. Any other
+// error is that of r.
 func ReadFront(r io.ReaderAt, path string) (f Front, whole bool, err error) {
-	buf := make([]byte, FrontSize)
-	n, err := r.ReadAt(buf, 0)
-	if err != nil && err != io.EOF {
+	buf, hole, err := readCopies(r, path, FrontSize)
+	if err != nil {
 		return Front{}, false, err
 	}
-	return DecodeFront(buf[:n], path)
+	f, whole, err = DecodeFront(buf, path)
+	if hole != nil && errors.Is(err, ErrCorrupt) {
+		return Front{}, false, hole
+	}
+	f.unreadable = hole != nil
+	return f, whole, err
 }
 
 // VerifyFront reads both slots of FRONT. If one is damaged, it returns a [CorruptError],
 // although [ReadFront] needs only one slot. A concurrent [Front.Update] may look like damage.
-// Any other error is that of r.
+// Any other error is an [UnreadableError], or that of r.
 func VerifyFront(r io.ReaderAt, path string) error {
 	return verifyCopies(r, path, FrontSize, slotSize, checkSlot, "a slot of FRONT")
 }
@@ -256,19 +270,33 @@ func createFront(fsys vfs.FS, dir, path string, f Front) (vfs.File, error) {
 	return file, nil
 }
 
-// OpenFront opens FRONT for [Front.Update]. f is its content. It fails as [OwnFront] does.
+// OpenFront opens FRONT for [Front.Update]. f is its content. It replaces a file with a bad sector, and fails as [OwnFront] does.
 func OpenFront(fsys vfs.FS, dir, path string, f *Front) (vfs.File, error) {
 	file, err := fsys.Open(path, vfs.ReadWrite)
 	if err != nil {
 		return nil, err
 	}
 	own, err := OwnFront(fsys, dir, path, file, f)
+	if err == nil && f.unreadable {
+		own, err = leaveBadSector(fsys, dir, path, file, f)
+	}
 	if err != nil {
 		_ = file.Close() // nothing was written
 		return nil, err
 	}
 	_ = f.stock(own)
 	return own, nil
+}
+
+// leaveBadSector replaces file, which is FRONT, by a new one. An update syncs only one slot, and that may be the
+// one that cannot be read. If the disk is full, file stays.
+func leaveBadSector(fsys vfs.FS, dir, path string, file vfs.File, f *Front) (vfs.File, error) {
+	own, err := replaceFront(fsys, dir, path, file, f)
+	var unsure *SyncError
+	if vfs.IsFull(err) && !errors.As(err, &unsure) {
+		return file, nil
+	}
+	return own, err
 }
 
 // OwnFront returns file, which is FRONT, if it has no other name. If it has one, as in a backup
@@ -288,6 +316,11 @@ func OwnFront(fsys vfs.FS, dir, path string, file vfs.File, f *Front) (vfs.File,
 	case info.Links == 1:
 		return file, nil
 	}
+	return replaceFront(fsys, dir, path, file, f)
+}
+
+// replaceFront closes file and returns a new FRONT that says the same. It fails as [OwnFront] does.
+func replaceFront(fsys vfs.FS, dir, path string, file vfs.File, f *Front) (vfs.File, error) {
 	own, err := createFront(fsys, dir, path, *f)
 	if err != nil {
 		return nil, err
@@ -301,6 +334,7 @@ func OwnFront(fsys vfs.FS, dir, path string, file vfs.File, f *Front) (vfs.File,
 // Created returns f with the fields about its slots that it has after [CreateFront].
 func (f Front) Created() Front {
 	f.generation, f.off, f.settled = 2, 0, true
+	f.unreadable = false
 	return f
 }
 

@@ -2,11 +2,15 @@ package segment
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 // HeaderSize is the size in bytes of both copies of a segment's header. The opening group follows
@@ -23,6 +27,9 @@ const (
 
 // headerMagic begins each copy of a header.
 var headerMagic = [8]byte{'T', 'I', 'D', 'E', 'M', 'A', 'R', 'K'}
+
+// MostRecordsBefore returns how many records of a segment can begin before off.
+func MostRecordsBefore(off int64) LSN { return LSN(max(0, off-HeaderSize) / FrameHeaderSize) }
 
 // LogID tells the files of one log from those of another.
 type LogID [16]byte
@@ -94,14 +101,16 @@ func (h Header) Encode() []byte {
 
 // ReadHeader reads the header of segment id. The error is a [VersionError] if the header is of a
 // newer version, and a [CorruptError] if neither copy is valid or the header is that of another
-// segment. Any other error is that of r.
+// segment. If no copy is valid, and one cannot be read, it is an [UnreadableError]. Any other error is that of r.
 func ReadHeader(r io.ReaderAt, path string, id uint64) (Header, error) {
-	buf := make([]byte, HeaderSize)
-	n, err := r.ReadAt(buf, 0)
-	if err != nil && err != io.EOF {
+	buf, hole, err := readCopies(r, path, HeaderSize)
+	if err != nil {
 		return Header{}, err
 	}
-	h, err := DecodeHeader(buf[:n], path)
+	h, err := DecodeHeader(buf, path)
+	if hole != nil && errors.Is(err, ErrCorrupt) {
+		return Header{}, hole
+	}
 	if err != nil {
 		return Header{}, err
 	}
@@ -109,6 +118,40 @@ func ReadHeader(r io.ReaderAt, path string, id uint64) (Header, error) {
 		return Header{}, &CorruptError{Path: path, Offset: hdrID, Reason: fmt.Sprintf("header is of segment %d", h.ID)}
 	}
 	return h, nil
+}
+
+// readCopies returns the first size bytes of a file, with zeros for those that the disk cannot read. hole is the error for those.
+func readCopies(r io.ReaderAt, path string, size int64) (buf []byte, hole, err error) {
+	buf = make([]byte, size)
+	n, holes, err := vfs.ReadAround(r, buf, 0)
+	if len(holes) > 0 {
+		hole = readError(path, holes[0].Off, holes[0].Err)
+	}
+	if err == io.EOF {
+		err = nil
+	}
+	return buf[:n], hole, err
+}
+
+// RebuildHeader sets f.Header for a segment whose header cannot be read, if the opening group verifies with
+// that salt. The file has size bytes. The header lacks Created and Size, and says that the file may be reused.
+func (f *File) RebuildHeader(log LogID, id, salt uint64, size int64) bool {
+	const trial = 64 << 10 // bytes that show the unit
+	var best Header
+	var s Scanner
+	reached := int64(HeaderSize)
+	for unit := int64(minUnit); unit <= maxUnit; unit *= 2 {
+		try := &File{ReaderAt: f.ReaderAt, Header: Header{Log: log, ID: id, Salt: salt, Unit: unit, Compat: CompatReused}}
+		for s.Start(try, min(size, trial)); s.Next() != StepEnd; {
+		}
+		if s.off > reached {
+			best, reached = try.Header, s.off
+		}
+	}
+	if best.Unit != 0 {
+		f.Header = best
+	}
+	return best.Unit != 0
 }
 
 // DecodeHeader reads a header from the first bytes of a file. It fails as [ReadHeader] does, with
@@ -136,7 +179,7 @@ func DecodeHeader(buf []byte, path string) (Header, error) {
 }
 
 // VerifyHeader reads both copies of a header. If one is damaged, or they differ, it returns a [CorruptError],
-// although [ReadHeader] needs only one copy. Any other error is that of r.
+// although [ReadHeader] needs only one copy. Any other error is an [UnreadableError], or that of r.
 func VerifyHeader(r io.ReaderAt, path string) error {
 	var first []byte
 	check := func(b []byte, off int64) string {
@@ -153,13 +196,12 @@ func VerifyHeader(r io.ReaderAt, path string) error {
 
 // verifyCopies verifies the copies in the first size bytes of a file. Each copy has each bytes.
 func verifyCopies(r io.ReaderAt, path string, size, each int64, check func(b []byte, off int64) string, what string) error {
-	buf := make([]byte, size)
-	n, err := r.ReadAt(buf, 0)
-	if err != nil && err != io.EOF {
-		return err
+	buf, hole, err := readCopies(r, path, size)
+	if err != nil || hole != nil {
+		return cmp.Or(err, hole)
 	}
 	for off := int64(0); off < size; off += each {
-		if off+each > int64(n) || check(buf[off:off+each], off) != "" {
+		if off+each > int64(len(buf)) || check(buf[off:off+each], off) != "" {
 			return &CorruptError{Path: path, Offset: off, Reason: what + " does not verify"}
 		}
 	}

@@ -194,13 +194,11 @@ func (f *File) BuildIndexFunc(end int64, sound func(LSN)) (*Index, error) {
 	x := new(Index)
 	var s Scanner
 	s.Start(f, end)
-	if f.First.End == 0 { // a recovery has rebuilt the opening, so the file may not have the base
-		s.Between(f.First.Base, 0)
-	}
+	s.Between(f.First.Base, 0) // the opening group may be lost
 	for {
 		switch s.Next() {
 		case StepFrame:
-			if frame := s.Frame(); frame.LSN != 0 {
+			if frame := s.Frame(); frame.LSN != 0 && frame.LSN >= f.First.Base {
 				x.Add(uint32(frame.LSN-f.First.Base), frame.Off)
 				sound(frame.LSN)
 			}
@@ -208,7 +206,7 @@ func (f *File) BuildIndexFunc(end int64, sound func(LSN)) (*Index, error) {
 			if k := s.stop.Kind; k == StopRead || k == StopVersion {
 				return nil, s.stop.Err
 			}
-			if s.inGroup {
+			if s.inGroup && s.next >= f.First.Base {
 				x.Add(uint32(s.next-f.First.Base), s.off) // the lengths may lead from the damaged record to the next
 			}
 			if s.AtLimit() || !s.Resume() {

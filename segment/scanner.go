@@ -26,7 +26,7 @@ const (
 	StopLimit   StopKind = iota // at the limit, between two groups or frames
 	StopInvalid                 // bytes do not verify; Err is a *CorruptError
 	StopVersion                 // bytes are of a newer version; Err is a *VersionError
-	StopRead                    // the file could not be read; Err is its error
+	StopRead                    // the file could not be read; Err is an *UnreadableError, or another error of the file
 )
 
 // Stop is the end of a scan.
@@ -49,6 +49,7 @@ type Scanner struct {
 	// The window: the bytes of the file from bufOff.
 	buf    []byte
 	bufOff int64
+	hole   *UnreadableError // where the last read has failed; nil: none has
 
 	// The memory of the window.
 	own       []byte

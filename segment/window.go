@@ -2,8 +2,10 @@ package segment
 
 import (
 	"io"
+	"slices"
 
 	"github.com/tidemark/tidemark/internal/readahead"
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 // This file reads the bytes that a Scanner verifies.
@@ -34,7 +36,14 @@ func (s *Scanner) window(off, n int64) []byte {
 	if have := int64(len(s.buf)); at >= 0 && at+n <= have {
 		return s.buf[at:][:n]
 	}
+	if bad := s.hole; bad != nil && off <= bad.Offset && bad.Offset < off+n { // a second try may take seconds
+		s.end(Stop{Kind: StopRead, Off: off, Err: bad})
+		return nil
+	}
 	err := s.fill(off, n)
+	if int64(len(s.buf)) < n && vfs.IsUnreadable(err) {
+		err = s.fillUpToHole(off, n)
+	}
 	if int64(len(s.buf)) >= n {
 		return s.buf[:n]
 	}
@@ -75,6 +84,19 @@ func (s *Scanner) fill(off, n int64) (err error) {
 	got, err := s.file.ReadAt(s.own[len(kept):want], from)
 	s.buf = s.own[:len(kept)+got]
 	return err
+}
+
+// fillUpToHole is fill after a read error, which may be of bytes that the scan does not need.
+func (s *Scanner) fillUpToHole(off, n int64) error {
+	want := min(max(n, scanChunk), s.limit-off)
+	s.own = slices.Grow(s.own[:0], int(want))
+	got, err := vfs.ReadUpToHole(s.file, s.own[:want], off)
+	s.buf = s.own[:got]
+	if !vfs.IsUnreadable(err) {
+		return err
+	}
+	s.hole = &UnreadableError{Path: s.file.Path, Offset: off + int64(got), Err: err}
+	return s.hole
 }
 
 // readsAhead reports whether the scan is long enough at off to read ahead.

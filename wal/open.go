@@ -40,6 +40,7 @@ import (
 //     Restore a copy, or open the log with [PointInTime] to keep the records before the damage. A
 //     raft node that does one of these must join its group again as a new node. See also
 //     Options.PassDamage.
+//   - [UnreadableError]: a bad sector may hide the end of the log, or its newest meta. Run walctl repair.
 //   - [ErrVersion]: a newer version of Tidemark has written the log.
 //   - [ErrKey], [ErrCodec]: Options.Codec does not fit the log. Open has changed nothing at all.
 //   - [fs.ErrNotExist]: there is no log, and Options.MustExist or Options.ReadOnly is set.
@@ -326,12 +327,18 @@ func newLog(dir string, o Options) *Log {
 	if o.Logger != nil {
 		l.logger = slog.New(laterHandler{o.Logger.Handler(), l.hooks}).With("wal", cmp.Or(o.Name, dir))
 	}
+	l.chain.Sectors.Report = func(e *UnreadableError) {
+		l.logger.Error("wal: the disk cannot read a part of the log", "path", e.Path, "offset", e.Offset, "err", e)
+	}
 	return l
 }
 
 // note makes the report of Open from plan.
 func (l *Log) note(plan *recovery.Plan) {
 	l.report = plan.Report
+	for _, e := range plan.Report.Unreadable {
+		l.chain.Sectors.Note(e)
+	}
 	l.report.First, l.report.Last, l.report.NewestMeta = plan.Front.First, plan.Next-1, nil
 	if m, _ := l.codec.DecodeMeta(plan.NewestMetaCodec, plan.Report.NewestMeta); m != nil { // otherwise none verifies
 		l.report.NewestMeta = m.Data

@@ -339,7 +339,7 @@ func TestPassDamagePassesNoReadError(t *testing.T) {
 			opts.FS = faulty
 			l, err := Open("log", &opts)
 			hit = faulty.Hits() > 0
-			if hit {
+			if err != nil { // otherwise a second try may have succeeded
 				require.ErrorIs(s.t, err, syscall.EIO, "read %d", at)
 				continue
 			}

@@ -14,8 +14,8 @@ import (
 // Read appends the data of record lsn to dst and returns the result, which belongs to the caller.
 // After an error it returns dst.
 //
-// Read verifies the checksum of the record. If it does not match, the error is a [CorruptError].
-// The other errors are [ErrTruncated] if lsn is below FirstLSN(), [ErrNotFound] if it is above
+// Read verifies the checksum of the record. If it does not match, the error is a [CorruptError]. If the disk
+// cannot read the record, it is an [UnreadableError]. The other errors are [ErrTruncated] if lsn is below FirstLSN(), [ErrNotFound] if it is above
 // LastLSN(), [ErrKey], [ErrCodec], [ErrClosed], and those of the file system.
 func (l *Log) Read(lsn LSN, dst []byte) ([]byte, error) {
 	l.look()
@@ -51,7 +51,7 @@ func (l *Log) read(lsn LSN, dst []byte) ([]byte, error) {
 		if gone := l.inRange(lsn); gone != nil { // a truncation or Close explains the error
 			err = gone
 		}
-		return dst, l.withEnd(err, lsn)
+		return dst, l.chain.Explain(err, lsn)
 	}
 }
 
@@ -103,21 +103,9 @@ func (l *Log) readAt(lsn LSN, dst []byte) ([]byte, error) {
 	return data, err
 }
 
-// mayBeOfIndex reports whether a wrong index can cause that error of a read.
+// mayBeOfIndex reports whether another index may avoid that error of a read.
 func mayBeOfIndex(err error) bool {
-	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrVersion) || errors.Is(err, segment.ErrNoRecord)
-}
-
-// withEnd returns err, with which the read of record lsn has failed. A CorruptError gets its field Next.
-func (l *Log) withEnd(err error, lsn LSN) error {
-	damage, ok := err.(*CorruptError)
-	if !ok {
-		return err
-	}
-	own := *damage
-	own.Next = max(lsn+1, l.chain.DamageEnd(damage.Path, lsn))
-	l.chain.NoteDamage(lsn, &own)
-	return &own
+	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrUnreadable) || errors.Is(err, ErrVersion) || errors.Is(err, segment.ErrNoRecord)
 }
 
 // withNext returns a copy of a CorruptError with that field Next, and any other error as it is.
@@ -138,6 +126,14 @@ func (l *Log) look() {
 	}
 }
 
+// hiddenEnd returns the error for a bad sector that may hide the end of a read-only log, or nil.
+func (l *Log) hiddenEnd() error {
+	if l.viewer == nil {
+		return nil
+	}
+	return l.viewer.Hidden()
+}
+
 // rereads is how often a read-only log tries again to read a record if its directory has not
 // changed. The file may have been replaced, or missing for a moment.
 const rereads = 3
@@ -150,6 +146,9 @@ const rereads = 3
 // or a restore may still be changing it. Then lookAgain looks until it succeeds, for a second at
 // most.
 func (l *Log) lookAgain(err error, tries int) (now error, moved bool) {
+	if errors.Is(err, ErrUnreadable) { // a repair may have replaced the file
+		return err, l.viewer != nil && tries == 0 && l.viewer.Reopen()
+	}
 	gone, changed := errors.Is(err, fs.ErrNotExist), errors.Is(err, ErrCorrupt)
 	if l.viewer != nil {
 		look := l.viewer.Look

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -49,6 +50,7 @@ type Reader struct {
 	hinted bool          // scan began where an index says, and has not found a record yet
 	survey *chain.Survey // has the index in use, after the other one has failed; nil: none
 	final  bool          // no other survey would help
+	sought LSN           // the record for which survey was taken
 }
 
 // NewReader returns a reader. Its first Next reads the record with LSN from, which may be
@@ -100,6 +102,8 @@ func (r *Reader) Seek(lsn LSN) error {
 // Otherwise Err() says why the reader has ended:
 //   - [CorruptError]: the next record is damaged. Next verifies every record. To go on, pass the
 //     error's field Next to Seek.
+//   - [UnreadableError]: the disk cannot read the next record. A Seek to the error's field LSN tries it
+//     again, and one to Next passes it.
 //   - [ErrTruncated]: TruncateFront has dropped the next record.
 //   - [ErrRewound]: TruncateBack, Reset or a restore has dropped records that the reader had read.
 //   - [ErrKey], [ErrCodec]: Options.Codec cannot decode the next record.
@@ -175,13 +179,19 @@ func (r *Reader) failed() error {
 		err = e.Lacks(r.next)
 	}
 	inHead := r.log.chain.PassDamage && r.next == e.Base() && r.survey == nil // a Seek would not pass the damage
-	if !r.hinted && !inHead || !errors.Is(err, ErrCorrupt) {
+	switch {
+	case errors.Is(err, ErrUnreadable): // the sector may lie before the record
+		if r.sought != r.next {
+			r.survey = nil
+		}
+	case !r.hinted && !inHead || !errors.Is(err, ErrCorrupt):
 		return err
 	}
 	if r.survey != nil && r.final {
 		hint, _, _ := r.survey.Index.Find(uint32(r.next - e.Base()))
 		return r.scan.Blame(hint.Off, e.Base()+LSN(hint.Ordinal), r.next, err)
 	}
+	r.sought = r.next
 	r.survey, r.final, err = e.NextSurvey(r.next, r.survey)
 	if err == nil {
 		r.jump(r.survey.Index)
@@ -196,7 +206,11 @@ func (r *Reader) ready() bool {
 		return ok
 	}
 	r.log.look()
-	return r.hasNext()
+	if ok := r.hasNext(); ok || r.err != nil {
+		return ok
+	}
+	r.err = r.log.hiddenEnd()
+	return false
 }
 
 // hasNext is ready without a look at the directory.
@@ -245,7 +259,7 @@ func (r *Reader) enter() (segment.Step, error) {
 		return 0, e.Lacks(r.next)
 	}
 	if r.log.viewer != nil {
-		if err := r.rewound(); err != nil {
+		if err := r.rewound(); err != nil && (r.moved || !errors.Is(err, ErrUnreadable)) {
 			return 0, err
 		}
 		r.log.confirm(heads)
@@ -255,7 +269,7 @@ func (r *Reader) enter() (segment.Step, error) {
 		chunk = max(chunk, r.scan.NextChunk())
 	}
 	r.at, r.spent, r.hinted, r.survey = e, nil, false, nil
-	if r.next == e.Base() {
+	if r.next == e.Base() && e.First.End != 0 { // otherwise the opening group is lost
 		r.scan.Start(&e.File, e.End.Load())
 		r.scan.SetFirstChunk(chunk)
 		return segment.StepGroup, nil
@@ -296,19 +310,19 @@ func (r *Reader) retry(err error) {
 	case scanned && errors.Is(err, ErrCorrupt):
 		r.err = r.withEnd(err)
 	case !errors.Is(err, chain.ErrGone):
-		r.err = r.log.withEnd(err, r.next)
+		r.err = r.log.chain.Explain(err, r.next)
 	case r.log.isClosed():
 		r.err = ErrClosed
 	}
 }
 
-// withEnd is [Log.withEnd] for a scan. That may also end at a damaged header or meta before a sound record.
+// withEnd is [chain.Chain.Explain] for a scan. That may also end at a damaged header or meta before a sound record.
 func (r *Reader) withEnd(err error) error {
 	_, failed := r.log.readAt(r.next, nil) // surveys the segment, if the record is damaged
 	if failed == nil && r.rec.LSN != 0 {   // otherwise a Seek to it has not helped
 		return withNext(err, r.next)
 	}
-	return r.log.withEnd(err, r.next)
+	return r.log.chain.Explain(err, r.next)
 }
 
 // Record returns the record that Next has read. Its Data is valid until the next call of Next, Seek
@@ -373,8 +387,8 @@ func (l *Log) Records(from LSN) iter.Seq2[Record, error] {
 				return
 			}
 		}
-		if r.err != nil {
-			yield(Record{}, r.err)
+		if err := cmp.Or(r.err, l.hiddenEnd()); err != nil {
+			yield(Record{}, err)
 		}
 	}
 }

@@ -30,7 +30,7 @@ func openReadOnly(dir string, o Options) (*Log, error) {
 func newViewed(dir string, o Options) (l *Log, plan *recovery.Plan, err error) {
 	l = newLog(dir, o)
 	l.refusal = ErrReadOnly
-	cfg := recovery.Config{FS: o.FS, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN, PassDamage: o.PassDamage}
+	cfg := recovery.Config{FS: o.FS, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN, PassDamage: o.PassDamage, Partial: true}
 	l.viewer, plan, err = viewer.New(cfg, l.chain, l.codec, l.logger)
 	return l, plan, err
 }

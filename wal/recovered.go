@@ -49,7 +49,7 @@ func logRecovery(logger *slog.Logger, plan *recovery.Plan) {
 
 // logPassed logs what Options.PassDamage has passed.
 func logPassed(logger *slog.Logger, r Report) {
-	if r.EndUnknown {
+	if r.EndUnknown && len(r.Passed) > 0 {
 		logger.Error("wal: damage hides the end of the log: an unknown number of records may be lost", "dir", r.Dir, "last", r.Last)
 	}
 	if r.MetaUnknown {

@@ -113,6 +113,10 @@ func (s *scrubber) found(l *Log, path string, err error) {
 	if errors.Is(err, ErrCorrupt) || errors.Is(err, fs.ErrNotExist) {
 		s.damaged.Add(1)
 	}
+	var hole *UnreadableError
+	if errors.As(err, &hole) {
+		l.chain.Sectors.Note(hole)
+	}
 	l.logger.Error("wal: the scrub could not verify a file", "path", path, "err", err)
 	l.hooks.damaged(fmt.Errorf("wal: scrub: %w", err))
 }

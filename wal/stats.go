@@ -21,6 +21,9 @@ type Stats struct {
 	Passes   uint64 // passes that the scrub has finished
 	Damaged  uint64 // damaged or missing files that the scrub has found; each pass counts them again
 
+	Unreadable uint64 // reads that the disk has failed; a bad sector counts again at each try
+	ReadErr    error  // the newest of them, an [UnreadableError]; nil: none
+
 	DroppedCalls uint64 // calls of hooks and of the Logger's handler that were dropped, since too many waited
 
 	QueuedBytes int // bytes of appends that wait for their group commit, or are in one now
@@ -85,6 +88,7 @@ func (l *Log) Stats() Stats {
 	s := l.stats.snapshot()
 	s.Segments = len(*l.chain.List())
 	s.LiveBytes = l.chain.LiveBytes()
+	s.Unreadable, s.ReadErr = l.chain.Sectors.Stats()
 	s.DroppedCalls = l.hooks.droppedCalls()
 	if l.disk != nil {
 		s.SyncAge = l.disk.Age()
@@ -103,7 +107,7 @@ func (l *Log) Stats() Stats {
 // the segments that only an archive needs.
 //
 // LiveBytes reads the head of each segment that nobody has read since Open. After that, a log that is
-// open for writing needs no I/O for it. If a head cannot be read, the errors are those of [Log.Read].
+// open for writing needs no I/O for it. If a head is damaged, the errors are those of [Log.Read].
 func (l *Log) LiveBytes() (int64, error) {
 	l.look()
 	for {

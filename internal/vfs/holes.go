@@ -1,8 +1,11 @@
 package vfs
 
 import (
+	"cmp"
 	"errors"
 	"io"
+	"slices"
+	"sync"
 	"syscall"
 )
 
@@ -47,6 +50,75 @@ func ReadUpToHole(r io.ReaderAt, p []byte, off int64) (n int, err error) {
 	n, holes, err := (&around{file: r, stops: true}).read(p, off)
 	if len(holes) > 0 {
 		return int(holes[0].Off - off), holes[0].Err
+	}
+	return n, err
+}
+
+// Holes notes the holes of one file, for a scan that treats them as zeros. The zero value has none. It is safe
+// for concurrent use.
+type Holes struct {
+	mu   sync.Mutex
+	list []Hole
+}
+
+// mostLost is after how many unreadable bytes a scan gives up, since the whole disk may be gone.
+const mostLost = 16 << 20
+
+// Around returns a reader of r that is [ReadAround], and notes the holes in h.
+func (h *Holes) Around(r io.ReaderAt) io.ReaderAt { return holed{r, h} }
+
+// First returns the first hole that has a byte of [off, end).
+func (h *Holes) First(off, end int64) (first Hole, ok bool) {
+	for _, hole := range h.All() {
+		if hole.Off < end && hole.End > off {
+			return hole, true
+		}
+	}
+	return Hole{}, false
+}
+
+// All returns the holes in order. They do not touch each other.
+func (h *Holes) All() []Hole {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.list)
+}
+
+// add returns an error if the file has too many holes.
+func (h *Holes) add(found []Hole) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	all := slices.Concat(h.list, found)
+	slices.SortFunc(all, func(a, b Hole) int { return cmp.Compare(a.Off, b.Off) })
+	h.list = nil
+	var lost int64
+	for _, hole := range all {
+		if last := len(h.list) - 1; last >= 0 && hole.Off <= h.list[last].End {
+			lost += max(0, hole.End-h.list[last].End)
+			h.list[last].End = max(h.list[last].End, hole.End)
+		} else {
+			lost += hole.End - hole.Off
+			h.list = append(h.list, hole)
+		}
+	}
+	if lost > mostLost {
+		return found[0].Err
+	}
+	return nil
+}
+
+type holed struct {
+	file  io.ReaderAt
+	holes *Holes
+}
+
+func (r holed) ReadAt(p []byte, off int64) (int, error) {
+	n, found, err := ReadAround(r.file, p, off)
+	if len(found) == 0 {
+		return n, err
+	}
+	if tooMany := r.holes.add(found); tooMany != nil {
+		return 0, tooMany
 	}
 	return n, err
 }

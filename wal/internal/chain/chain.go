@@ -2,6 +2,7 @@ package chain
 
 import (
 	"errors"
+	"path/filepath"
 	"sort"
 	"sync/atomic"
 
@@ -43,6 +44,7 @@ type Chain struct {
 
 	Indexes Indexes
 	surveys surveys
+	Sectors Sectors
 	Keeps   Keeps
 }
 
@@ -96,6 +98,11 @@ func (c *Chain) Show(list List, plan *recovery.Plan, meta *codec.Meta) {
 	if n := len(list); n > 0 {
 		list[n-1].found(plan.Last)
 	}
+	for _, e := range plan.Report.Unreadable {
+		if s := list.named(e.Path); s != nil {
+			s.Suspect.Store(true)
+		}
+	}
 	log := plan.Front.Log
 	c.log.Store(&log)
 	c.SetList(list)
@@ -108,6 +115,15 @@ func (c *Chain) Show(list List, plan *recovery.Plan, meta *codec.Meta) {
 // From returns the index of the first segment with the given id or a higher one.
 func (l List) From(id uint64) int {
 	return sort.Search(len(l), func(i int) bool { return l[i].ID >= id })
+}
+
+// named returns the segment with the file at path, or nil.
+func (l List) named(path string) *Segment {
+	id, _ := segment.ParseName(filepath.Base(path))
+	if at := l.From(id); at < len(l) && l[at].ID == id {
+		return l[at]
+	}
+	return nil
 }
 
 // Drop calls Drop for each segment.

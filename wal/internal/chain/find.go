@@ -50,9 +50,12 @@ func (l List) search(lsn LSN) (at int) {
 	return at
 }
 
-// Find loads and returns the segment that has record lsn.
+// Find loads and returns the segment that has record lsn, or a stand-in for it.
 func (l List) Find(lsn LSN) (*Segment, error) {
 	at, err := l.At(lsn)
+	if hole, ok := err.(*segment.UnreadableError); ok {
+		return l.findAround(at, lsn, hole)
+	}
 	if err != nil {
 		return nil, err
 	}

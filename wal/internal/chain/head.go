@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -26,27 +27,44 @@ func (s *Segment) LoadHead() error {
 }
 
 func (s *Segment) readHead() error {
-	file, err := s.acquire()
+	header, size, err := s.readHeader()
 	if err != nil {
 		return err
+	}
+	f := segment.File{ReaderAt: s, Path: s.Path, Header: header}
+	if err := f.ReadFirst(size); err != nil {
+		return err
+	}
+	s.setHead(f, size, nil)
+	return nil
+}
+
+// readHeader returns the header and the size of the file.
+func (s *Segment) readHeader() (segment.Header, int64, error) {
+	size, err := s.fileSize()
+	if err != nil {
+		return segment.Header{}, 0, err
+	}
+	h, err := segment.ReadHeader(s, s.Path, s.ID)
+	if errors.Is(err, segment.ErrUnreadable) {
+		if rebuilt, failed := recovery.RebuildHeader(recovery.Config{FS: s.chain.fs, Dir: s.chain.dir}, s.ID); failed == nil {
+			h, err = rebuilt, nil
+		}
+	}
+	if err != nil {
+		return h, 0, err
+	}
+	return h, size, s.checkLog(h)
+}
+
+func (s *Segment) fileSize() (int64, error) {
+	file, err := s.acquire()
+	if err != nil {
+		return 0, err
 	}
 	defer s.release()
 	info, err := file.Stat()
-	if err != nil {
-		return err
-	}
-	f := segment.File{ReaderAt: file, Path: s.Path}
-	if f.Header, err = segment.ReadHeader(file, s.Path, s.ID); err != nil {
-		return err
-	}
-	if err := s.checkLog(f.Header); err != nil {
-		return err
-	}
-	if err := f.ReadFirst(info.Size); err != nil {
-		return err
-	}
-	s.setHead(f, info.Size, nil)
-	return nil
+	return info.Size, err
 }
 
 // rebuildHead takes the head from the segments around s.
@@ -90,6 +108,14 @@ func (s *Segment) setHead(f segment.File, size int64, lost *segment.CorruptError
 // Base returns the first LSN of a loaded segment.
 func (s *Segment) Base() LSN { return s.First.Base }
 
+// Salt returns the salt of s, or 0 if s is not loaded.
+func (s *Segment) Salt() uint64 {
+	if !s.loaded.Load() {
+		return 0
+	}
+	return s.Header.Salt
+}
+
 // Follows returns an error unless s follows before in the log: the opening of s names the segment
 // that it follows. Both must be loaded.
 func (s *Segment) Follows(before *Segment) error {
@@ -111,7 +137,7 @@ func (s *Segment) Index() (*segment.Index, error) {
 	if x := s.index.Load(); x != nil {
 		return x, nil
 	}
-	file, err := s.acquire()
+	file, err := s.acquire() // so that release drops the index of a dropped segment
 	if err != nil {
 		return nil, err
 	}
@@ -121,21 +147,32 @@ func (s *Segment) Index() (*segment.Index, error) {
 		return nil, err
 	}
 	_, x, sealed, err := s.ReadSeal(s.End.Load(), info.Size)
-	if err != nil {
+	if err != nil && !errors.Is(err, segment.ErrUnreadable) {
 		return nil, err
 	}
 	s.Sealed.Store(sealed)
-	if v := s.LastSurvey(); x == nil && v != nil {
+	if v := s.LastSurvey(); x == nil && v != nil && !v.isStale() {
 		x = v.Index
 	}
 	if x == nil {
-		if x, err = s.BuildIndex(s.End.Load()); err != nil {
+		var holes vfs.Holes
+		if x, err = s.around(&holes).BuildIndex(s.End.Load()); err != nil {
 			return nil, err
+		}
+		if x.Len() == 0 && len(holes.All()) > 0 { // the whole disk may be gone for a moment
+			return x, nil
 		}
 	}
 	s.index.Store(x)
 	s.chain.Indexes.add(s)
 	return x, nil
+}
+
+// around returns the file of the loaded segment s, with zeros for the bytes that it notes in holes.
+func (s *Segment) around(holes *vfs.Holes) *segment.File {
+	f := s.File
+	f.ReaderAt = holes.Around(f.ReaderAt)
+	return &f
 }
 
 // Retire notes that the segment takes no more appends. From now on Indexes may drop the index.

@@ -1,10 +1,13 @@
 package chain
 
 import (
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tidemark/tidemark/segment"
 )
 
 // Keep makes a truncation at the front leave segments in the chain, for an archive that lacks them.
@@ -95,7 +98,7 @@ func (k *Keep) oldest(l List, needed int) int {
 func (c *Chain) Spent() List {
 	list := *c.List()
 	at, err := list.At(c.First.Load())
-	if err != nil {
+	if err != nil && !errors.Is(err, segment.ErrUnreadable) { // otherwise at may be a segment too early
 		return nil
 	}
 	return list[:at]

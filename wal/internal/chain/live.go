@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -17,6 +18,9 @@ func (c *Chain) LiveBytes() (size int64) {
 		return 0
 	}
 	for at, s := range slices.Backward(list) {
+		if in := s.standIn.Load(); in != nil && (!s.loaded.Load() || s.End.Load() == 0) {
+			s = in.Segment
+		}
 		end := s.End.Load()
 		isNew := s.Written || at == len(list)-1 // it may be listed before it has an end, which Load cannot find
 		if !s.loaded.Load() || end == 0 && !isNew {
@@ -30,10 +34,10 @@ func (c *Chain) LiveBytes() (size int64) {
 	return size
 }
 
-// LoadFrom loads the segment with record first, and all later ones.
+// LoadFrom loads the segment with record first, and all later ones, or their stand-ins.
 func (l List) LoadFrom(first LSN) error {
-	for at, s := range slices.Backward(l) {
-		if err := l.Load(at); err != nil || s.Base() <= first {
+	for at := range slices.Backward(l) {
+		if s, err := l.loadAround(at); err != nil || s.Base() <= first {
 			return err
 		}
 	}
@@ -41,16 +45,19 @@ func (l List) LoadFrom(first LSN) error {
 }
 
 // BytesFrom returns the bytes from record lsn to the end of the log, without the heads and seals of the segments. It reads
-// that record, and loads the later segments. Damage makes the result less exact, and is no error.
+// that record, and loads the later segments. Damage and bad sectors make the result less exact, and are no errors.
 func (c *Chain) BytesFrom(lsn LSN) (size int64, err error) {
 	if lsn > c.Last.Load() {
 		return 0, nil
 	}
 	list := *c.List()
-	for at, s := range slices.Backward(list) {
-		err := list.Load(at)
+	for at := range slices.Backward(list) {
+		s, err := list.loadAround(at)
 		switch {
 		case errors.Is(err, segment.ErrCorrupt):
+		case errors.Is(err, segment.ErrUnreadable):
+			whole, _ := list[at].fileSize()
+			size += whole
 		case err != nil:
 			return 0, err
 		case s.Base() > lsn:
@@ -74,7 +81,7 @@ var locators = sync.Pool{New: func() any { return new(locator) }}
 // offsetOf returns the offset of record lsn in a loaded segment. If that cannot be read, it returns one shortly before.
 func (s *Segment) offsetOf(lsn LSN) (int64, error) {
 	x, err := s.Index()
-	if errors.Is(err, segment.ErrCorrupt) {
+	if errors.Is(err, segment.ErrCorrupt) || vfs.IsUnreadable(err) {
 		return segment.HeaderSize, nil
 	}
 	if err != nil {

@@ -25,9 +25,12 @@ type Segment struct {
 	Written bool // since Open; if it is the newest segment, it takes appends
 	chain   *Chain
 
+	isStandIn bool
+	standIn   atomic.Pointer[standIn] // the newest one; nil: none
+
 	End     atomic.Int64 // offset after the last visible group, stored by the publisher; 0: not known, see List.Load
 	Sealed  atomic.Bool
-	Suspect atomic.Bool // a change of the file has failed: do not reuse it
+	Suspect atomic.Bool // a read or a change of the file has failed: do not reuse it
 
 	// users counts the calls that use file. While file is open and more calls may begin, users also
 	// has fileOpen added to it. Only a holder of mu adds or subtracts fileOpen. After Drop has
@@ -112,18 +115,28 @@ func (c *Chain) Scanned(scan *recovery.Scan) *Segment {
 func (s *Segment) found(scan *recovery.Scan) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.loaded.Load() {
-		s.Header, s.First = scan.Header, scan.First
-		s.size = scan.Size
-		s.lost = scan.Lost
-		s.loaded.Store(true)
+	if scan.HasOwnHead() {
+		if !s.loaded.Load() {
+			s.Header, s.First = scan.Header, scan.First
+			s.size = scan.Size
+			s.lost = scan.Lost
+			s.loaded.Store(true)
+		}
+		s.index.Store(scan.Index)
 	}
-	s.index.Store(scan.Index)
 	s.End.Store(scan.Pin().Length)
 }
 
 // Room returns about how many bytes the file of the newest segment has after its opening group, used or not.
-func (s *Segment) Room() int64 { return max(s.size, s.End.Load()) - s.First.End }
+func (s *Segment) Room() int64 {
+	if !s.loaded.Load() { // a bad sector hides its opening
+		return s.End.Load()
+	}
+	return max(s.size, s.End.Load()) - s.First.End
+}
+
+// MayBeginBefore reports whether the newest segment begins before record lsn, or a bad sector hides where it begins.
+func (s *Segment) MayBeginBefore(lsn LSN) bool { return !s.loaded.Load() || s.Base() < lsn }
 
 // ReadAt reads the file, as an [io.ReaderAt] does. It opens the file if necessary.
 func (s *Segment) ReadAt(p []byte, off int64) (int, error) {
@@ -132,7 +145,11 @@ func (s *Segment) ReadAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	defer s.release()
-	return file.ReadAt(p, off)
+	n, err := s.chain.Sectors.read(file, s.Path, p, off)
+	if err != nil && vfs.IsUnreadable(err) {
+		s.Suspect.Store(true)
+	}
+	return n, err
 }
 
 // AllowsLateReads makes s a readahead.File. The log closes or reuses the file only after Unread.

@@ -1,12 +1,13 @@
 package chain
 
 import (
-	"path/filepath"
+	"cmp"
 	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -15,21 +16,42 @@ import (
 type Survey struct {
 	Index *segment.Index // leads to each record that has verified
 	gaps  []gap          // in order
+	until time.Time      // if it has met a bad sector: when it is stale
 }
 
 // gap is the records in [first, next), which do not verify.
-type gap struct{ first, next LSN }
+type gap struct {
+	first, next LSN
+	hole        *segment.UnreadableError // nil: all their bytes can be read
+}
 
-// GapEnd returns the LSN after the damage that has record lsn, or 0 if v knows none. v may be nil.
-func (v *Survey) GapEnd(lsn LSN) LSN {
+// isStale reports whether a bad sector of v may be readable by now.
+func (v *Survey) isStale() bool { return !v.until.IsZero() && time.Now().After(v.until) }
+
+// gapOf returns the gap with record lsn. It is zero if v knows none. v may be nil.
+func (v *Survey) gapOf(lsn LSN) gap {
 	if v == nil {
-		return 0
+		return gap{}
 	}
 	at := sort.Search(len(v.gaps), func(i int) bool { return v.gaps[i].next > lsn })
 	if at == len(v.gaps) || v.gaps[at].first > lsn {
-		return 0
+		return gap{}
 	}
-	return v.gaps[at].next
+	return v.gaps[at]
+}
+
+// blame notes which gaps of the segment s have one of the holes.
+func (v *Survey) blame(s *Segment, holes *vfs.Holes) {
+	for i, g := range v.gaps {
+		from, _, _ := v.Index.Find(uint32(g.first - s.Base()))
+		end := s.End.Load()
+		if after, _, ok := v.Index.Find(uint32(g.next - s.Base())); ok && s.Base()+LSN(after.Ordinal) == g.next {
+			end = after.Off
+		}
+		if hole, ok := holes.First(from.Off, end); ok {
+			v.gaps[i].hole = &segment.UnreadableError{Path: s.Path, Offset: hole.Off, Err: hole.Err}
+		}
+	}
 }
 
 // surveys has the newest survey of each segment. They outlive the segments, which a read-only log replaces
@@ -37,23 +59,32 @@ func (v *Survey) GapEnd(lsn LSN) LSN {
 type surveys struct {
 	passage atomic.Pointer[passage] // nil: no read has failed
 
-	mu     sync.Mutex
-	bySalt map[uint64]*Survey
-	bytes  int64 // of all that were added to bySalt
+	mu    sync.Mutex
+	byKey map[surveyKey]*Survey
+	bytes int64 // of all that were added to byKey
 }
+
+// surveyKey names a segment. A stand-in has fewer records than the real one.
+type surveyKey struct {
+	salt      uint64
+	base      LSN
+	isStandIn bool
+}
+
+func (s *Segment) surveyKey() surveyKey { return surveyKey{s.Header.Salt, s.Base(), s.isStandIn} }
 
 // maxSurveys is the most bytes of surveys. It is enough for 8 GiB of damaged segments.
 const maxSurveys = 16 << 20
 
-func (all *surveys) add(salt uint64, v *Survey) {
-	const gapSize, fixedSize = 16, 128 // bytes
+func (all *surveys) add(key surveyKey, v *Survey) {
+	const gapSize, fixedSize = 24, 128 // bytes
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if all.bySalt == nil || all.bytes > maxSurveys {
-		all.bySalt = map[uint64]*Survey{}
+	if all.byKey == nil || all.bytes > maxSurveys {
+		all.byKey = map[surveyKey]*Survey{}
 		all.bytes = 0
 	}
-	all.bySalt[salt] = v
+	all.byKey[key] = v
 	all.bytes += v.Index.Size() + gapSize*int64(len(v.gaps)) + fixedSize
 }
 
@@ -62,7 +93,7 @@ func (s *Segment) LastSurvey() *Survey {
 	all := &s.chain.surveys
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	return all.bySalt[s.Header.Salt]
+	return all.byKey[s.surveyKey()]
 }
 
 // NextSurvey returns the survey with which to look for record lsn, after the survey tried has failed; nil:
@@ -70,22 +101,28 @@ func (s *Segment) LastSurvey() *Survey {
 // further scan would not.
 func (s *Segment) NextSurvey(lsn LSN, tried *Survey) (v *Survey, final bool, err error) {
 	if v = s.LastSurvey(); v != nil && tried == nil {
-		return v, v.GapEnd(lsn) != 0, nil
+		return v, v.gapOf(lsn).next != 0 && !v.isStale(), nil
 	}
 	v = new(Survey)
 	next, end := s.Base(), s.nextBase() // before End, which appends may raise
 	reach := func(sound LSN) {
 		if sound > next {
-			v.gaps = append(v.gaps, gap{next, sound})
+			v.gaps = append(v.gaps, gap{first: next, next: sound})
 		}
 		next = sound + 1
 	}
-	v.Index, err = s.BuildIndexFunc(s.End.Load(), reach)
+	var holes vfs.Holes
+	began := time.Now()
+	v.Index, err = s.around(&holes).BuildIndexFunc(s.End.Load(), reach)
 	if err != nil {
 		return nil, false, err
 	}
 	reach(end)
-	s.chain.surveys.add(s.Header.Salt, v)
+	if len(holes.All()) > 0 {
+		v.blame(s, &holes)
+		v.until = staleAt(began)
+	}
+	s.chain.surveys.add(s.surveyKey(), v)
 	return v, true, nil
 }
 
@@ -100,26 +137,45 @@ func (s *Segment) nextBase() LSN {
 	return next
 }
 
-// DamageEnd returns the LSN after the damage in the file at path, which hides record lsn. It returns 0 if
-// only a survey could tell.
-func (c *Chain) DamageEnd(path string, lsn LSN) LSN {
-	id, _ := segment.ParseName(filepath.Base(path))
-	list := *c.List()
-	at := list.From(id)
-	if at == len(list) || list[at].ID != id {
-		return 0
+// Explain returns err, with which the read of record lsn has failed. A CorruptError or an UnreadableError gets its field
+// Next. If bytes of the gap that hides the record cannot be read, the result is an UnreadableError, so that nobody gives them up.
+func (c *Chain) Explain(err error, lsn LSN) error {
+	switch e := err.(type) {
+	case *segment.UnreadableError:
+		own := *e
+		own.LSN, own.Next = lsn, max(lsn+1, cmp.Or(e.Next, c.gapAt(e.Path, lsn).next))
+		c.Sectors.Note(&own)
+		return &own
+	case *segment.CorruptError:
+		g := c.gapAt(e.Path, lsn)
+		if g.hole != nil {
+			return c.Explain(g.hole, lsn)
+		}
+		own := *e
+		own.Next = max(lsn+1, g.next)
+		c.surveys.passage.Store(&passage{own, lsn, lsn, c.Rewinds.Now(), time.Now().Add(time.Second)})
+		return &own
 	}
-	s := list[at]
+	return err
+}
+
+// gapAt returns the gap in the file at path that hides record lsn. It is zero if only a survey could tell.
+func (c *Chain) gapAt(path string, lsn LSN) gap {
+	s := c.List().named(path)
 	switch {
+	case s == nil:
+		return gap{}
 	case s.loaded.Load() && s.lost != nil:
-		return s.nextBase()
+		return gap{next: s.nextBase()}
 	case s.loaded.Load():
 	case s.headDamaged.Load():
-		return s.nextBase()
+		return gap{next: s.nextBase()}
 	default: // a read-only log has just replaced the segment
-		return 0
+		return gap{}
 	}
-	return min(s.LastSurvey().GapEnd(lsn), s.nextBase()) // a truncation may have ended the segment earlier
+	g := s.LastSurvey().gapOf(lsn)
+	g.next = min(g.next, s.nextBase()) // a truncation may have ended the segment earlier
+	return g
 }
 
 // passage is damage that a caller passes, one record after the other.
@@ -129,11 +185,6 @@ type passage struct {
 	tried  LSN                  // the last record that the caller has tried
 	epoch  uint64               // of Rewinds
 	until  time.Time            // later, the file may be repaired
-}
-
-// NoteDamage notes that the read of record lsn has returned damage, which says where it ends.
-func (c *Chain) NoteDamage(lsn LSN, damage *segment.CorruptError) {
-	c.surveys.passage.Store(&passage{*damage, lsn, lsn, c.Rewinds.Now(), time.Now().Add(time.Second)})
 }
 
 // KnownDamage returns the error for record lsn, if the read of the record before it has just failed at the

@@ -42,7 +42,7 @@ func (l *Log) GainAt(first segment.LSN) (g Gain) {
 		return g
 	}
 	newest := list[len(list)-1]
-	if newest.Base() < first {
+	if newest.MayBeginBefore(first) {
 		g.Newest = newest.End.Load()
 	}
 	if l.Line.IsLarge(newest.Room()) {

@@ -36,7 +36,7 @@ func (t *Tail) seal(list []retired) {
 			}
 			r.segment.Retire()
 			if err != nil {
-				r.segment.Suspect.Store(!vfs.IsNoSpace(err))
+				r.segment.Suspect.CompareAndSwap(false, !vfs.IsNoSpace(err))
 				t.Logger.Warn("wal: a segment could not be sealed or trimmed; its records are safe", "path", r.segment.Path, "err", err)
 			}
 		})

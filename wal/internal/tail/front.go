@@ -43,6 +43,7 @@ func (t *Tail) frontOf(first LSN, oldest uint64) segment.Front {
 		f.Oldest = list[list.From(oldest)].ID
 		if id := t.newest().ID; id > f.Newest {
 			f.Newest, f.NewestSize = id, 0
+			f.NewestSalt = t.newest().Salt()
 			f.Proved = 0
 			f.Ready = 0
 		}
@@ -191,6 +192,9 @@ func (t *Tail) TruncateFront(q *Request, first LSN) error {
 	var err error
 	if first <= t.written.last && len(list) > 1 {
 		keep, err = list.At(first)
+	}
+	if errors.Is(err, segment.ErrUnreadable) { // keep may be a segment too early
+		err = nil
 	}
 	if t.needs != 0 && !t.newest().Written { // no new segment has the end, the salt and the meta yet
 		keep = min(keep, list.From(t.needs))

@@ -28,4 +28,4 @@ func (t *Tail) newestIsWaste(needed LSN) bool {
 }
 
 // newestHasRecords requires a segment.
-func (t *Tail) newestHasRecords() bool { return t.newest().Base() <= t.written.last }
+func (t *Tail) newestHasRecords() bool { return t.newest().MayBeginBefore(t.written.last + 1) }

@@ -109,7 +109,7 @@ func New(c Config, ch *chain.Chain, s *supply.Supply, plan *recovery.Plan, front
 	if plan.Last != nil && len(plan.Chain) > 0 {
 		t.irregular = plan.Last.First.Irregular
 		t.needs = plan.Last.Needs
-		t.passed = len(plan.Report.Passed) > 0
+		t.passed = len(plan.Report.Passed)+len(plan.Report.Unreadable) > 0
 	}
 	t.written = progress{last: plan.Next - 1, meta: ch.Meta.Load()}
 	t.synced = t.written

@@ -108,12 +108,12 @@ func (v *Viewer) readFront(s *dirState) error {
 		return err
 	}
 	defer file.Close()
-	s.front, err = readUpTo(file, 0, segment.FrontSize)
+	s.front, err = readUpTo(new(vfs.Holes).Around(file), 0, segment.FrontSize) // one slot is enough
 	return err
 }
 
 // readUpTo returns n bytes of file from off on, or fewer if the file ends before.
-func readUpTo(file vfs.File, off int64, n int) ([]byte, error) {
+func readUpTo(file io.ReaderAt, off int64, n int) ([]byte, error) {
 	b := make([]byte, n)
 	got, err := file.ReadAt(b, off)
 	if err == io.EOF {

@@ -138,7 +138,7 @@ func (v *Viewer) showTail() {
 
 // followFront drops the records before the first LSN in FRONT, and their segments. It returns false
 // if FRONT belongs to another log, if it is older than the last one, if it does not know the last
-// reset yet, or if it names a segment that the look has not found.
+// reset yet, if it names a segment that the look has not found, or if a recovery has made more durable.
 func (v *Viewer) followFront(now dirState) bool {
 	if bytes.Equal(now.front, v.saw.front) {
 		return true
@@ -149,6 +149,9 @@ func (v *Viewer) followFront(now dirState) bool {
 	}
 	list, first, last := *v.chain.List(), v.chain.First.Load(), v.chain.Last.Load()
 	if front.Newest < list[0].ID || front.First < first || front.First > last+1 || front.Newest > v.last {
+		return false
+	}
+	if front.Newest == v.last && front.Proved > v.tail.Proved {
 		return false
 	}
 	at := list.From(front.Oldest)

@@ -77,6 +77,9 @@ type Viewer struct {
 	refused error // damage that the last examination found; it counts until examineAt
 	endedBy error // in mode PointInTime: the damage at which the log ends
 
+	hidden     error     // a bad sector may hide the end of the log; nil: none does
+	restsUntil time.Time // an examination has met a bad sector, and the next one waits until then
+
 	badSince time.Time // when the log became unreadable, or ended at damage; zero: neither
 	lost     error     // why, if that has lasted for Patience
 }
@@ -146,7 +149,7 @@ func (v *Viewer) Visit(f func(proved int64)) error {
 	default:
 		f(t.Proved)
 	}
-	return v.lost
+	return cmp.Or(v.lost, v.hidden)
 }
 
 func (v *Viewer) look(recent time.Duration) error {
@@ -156,7 +159,7 @@ func (v *Viewer) look(recent time.Duration) error {
 		return nil
 	}
 	now, err := v.readDir()
-	if err == nil && v.follow(now) {
+	if err == nil && v.hidden == nil && v.follow(now) {
 		if v.remember(now); v.refused == nil && v.endedBy == nil {
 			v.report(v.checkEnd())
 		}
@@ -164,6 +167,9 @@ func (v *Viewer) look(recent time.Duration) error {
 	}
 	if v.refused != nil && time.Now().Before(v.examineAt) {
 		return v.refused
+	}
+	if time.Now().Before(v.restsUntil) {
+		return nil
 	}
 	err = v.examine(now)
 	v.report(cmp.Or(err, v.endedBy, v.checkEnd()))
@@ -188,6 +194,9 @@ func (v *Viewer) examine(now dirState) error {
 		}
 		return err
 	}
+	if len(plan.Report.Unreadable) > 0 {
+		v.restsUntil = time.Now().Add(refusedFor * time.Since(began))
+	}
 	end, same := v.continues(plan)
 	v.note(now, plan)
 	if same {
@@ -207,6 +216,10 @@ func (v *Viewer) note(s dirState, plan *recovery.Plan) {
 		v.last = plan.Last.ID
 	}
 	v.ended, v.undecoded = plan.Front.Ended, false
+	v.hidden = nil
+	if plan.Hidden != nil {
+		v.hidden = fmt.Errorf("wal: a bad sector may hide the end of the log: %w", plan.Hidden)
+	}
 	v.remember(s)
 	if found := plan.Report.Corruptions; len(found) == 0 {
 		v.cfg.Mode = recovery.Strict // the whole log verifies: next time only its end must be read
@@ -235,11 +248,18 @@ func (v *Viewer) report(err error) {
 	}
 }
 
-// Failure returns the reason if the log could not be read for Patience, or nil.
+// Failure returns the reason if the log could not be read for Patience, or the result of Hidden.
 func (v *Viewer) Failure() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.lost
+	return cmp.Or(v.lost, v.hidden)
+}
+
+// Hidden returns the error for a bad sector that may hide later records or a newer meta, or nil.
+func (v *Viewer) Hidden() error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.hidden
 }
 
 // Close closes the chain and its files. It returns once all reads have ended.

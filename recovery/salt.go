@@ -1,0 +1,78 @@
+package recovery
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
+)
+
+// This file replaces a header that cannot be read. A reader needs only its salt, which other files have too.
+
+// RebuildHeader returns the header of segment id, also if a bad sector hides both copies. Then the result is that of
+// [segment.File.RebuildHeader]. Of cfg it uses FS and Dir, and it changes nothing. The errors are those of
+// [segment.ReadHeader].
+func RebuildHeader(cfg Config, id uint64) (segment.Header, error) {
+	cfg = Config{FS: cmp.Or(cfg.FS, vfs.OS()), Dir: cfg.Dir, holes: newHoles(cfg)}
+	d, err := list(cfg)
+	if err != nil {
+		return segment.Header{}, err
+	}
+	p := &Plan{cfg: cfg, dir: d}
+	if err := p.readFront(); err != nil || p.refusal != nil {
+		return segment.Header{}, cmp.Or(err, p.Refusal())
+	}
+	c, err := p.openFile(id)
+	if err != nil {
+		return segment.Header{}, err
+	}
+	defer c.close()
+	if c.headErr != nil {
+		return segment.Header{}, c.headErr
+	}
+	return c.Header, nil
+}
+
+// rebuildHeader sets c.Header, whose read has failed with cause. It returns cause if it finds no salt that fits.
+func (c *candidate) rebuildHeader(cause error) error {
+	p := c.plan
+	_, _ = p.cfg.holes.of(c.ID).Around(c.file).ReadAt(make([]byte, min(c.Size, segment.HeaderSize)), 0) // for the report
+	fits := func(salt uint64) bool { return c.RebuildHeader(p.Front.Log, c.ID, salt, c.Size) }
+	if fits(p.Front.NewestSalt) || fits(p.Front.End.Salt) {
+		return nil
+	}
+	if pin, _ := p.pinOf(c.ID); fits(pin.Salt) || fits(p.sealBefore(c.ID).NextSalt) {
+		return nil
+	}
+	if p.hasNoGroupAt(c.ID, segment.HeaderSize) { // the file is unused, so any salt will do
+		c.Header = segment.Header{Log: p.Front.Log, ID: c.ID, Unit: 8, Compat: segment.CompatReused}
+		return nil
+	}
+	return cause
+}
+
+// sealBefore returns the seal of the newest file before segment id. It is zero if none can be read.
+func (p *Plan) sealBefore(id uint64) segment.Seal {
+	at, _ := slices.BinarySearch(p.dir.segments, id)
+	if at == 0 {
+		return segment.Seal{}
+	}
+	before := p.dir.segments[at-1]
+	f := segment.File{Path: segment.Path(p.cfg.Dir, before)}
+	file, err := p.cfg.FS.Open(f.Path, vfs.ReadOnly)
+	if err != nil {
+		return segment.Seal{}
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err == nil {
+		f.Header, err = segment.ReadHeader(file, f.Path, before)
+	}
+	if err != nil {
+		return segment.Seal{}
+	}
+	f.ReaderAt = file
+	seal, _ := f.FindSeal(info.Size)
+	return seal
+}
