@@ -151,7 +151,7 @@ type Options struct {
 	//
 	// The ready segment takes disk space and one descriptor. Close leaves a small one in the
 	// directory, and the next Open takes it with one sync. After a crash, and below a journal,
-	// Open takes six syncs to begin a segment and to make the next.
+	// Open takes up to six syncs to begin a segment and to make the next.
 	// Open and Close still succeed on a full disk.
 	KeepReady bool
 

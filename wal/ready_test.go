@@ -62,6 +62,19 @@ func TestOpenAndCloseAddNoSegment(t *testing.T) {
 	require.Equal(t, before, list(t, mem, "log"))
 }
 
+func TestCrashLoopAddsNoSegment(t *testing.T) {
+	bubble(t, Options{FS: memfs.NewMem(), KeepReady: true}, func(t *testing.T, l *testLog) {
+		l.append("one")
+		for range 5 {
+			synctest.Wait()
+			l = l.killed()
+			require.Len(t, l.Segments(), 2)
+			require.Len(t, list(t, l.memory(), "log"), 5, "LOCK, FRONT, and a segment that is ready")
+		}
+		l.append("two").reopen().has("one", "two")
+	})
+}
+
 func TestCloseLeavesASmallSegmentWithTheNextID(t *testing.T) {
 	bubble(t, Options{KeepReady: true}, func(t *testing.T, l *testLog) {
 		for range 20 {

@@ -15,8 +15,8 @@ import (
 // Resume completes a recovery. If the recovery changed the end of the log, Resume opens a segment
 // after it, with a mark, and syncs both. The mark proves that all recovered records are durable.
 // The segment keeps the bytes that recovery cut off from coming back. Resume also opens one if the
-// meta is plain and must be encrypted, or with Early if none is ready. Otherwise a recovery that has
-// cut nothing off needs no segment: FRONT gets the proof.
+// meta is plain and must be encrypted, or with Early if none is ready and the newest has records. Otherwise
+// a recovery that has cut nothing off needs no segment: FRONT gets the proof.
 //
 // On a full disk Resume may leave that segment to the first append. It returns an error only if the
 // log cannot go on. A checkpoint always needs that segment: see [Tail.unend].
@@ -24,7 +24,7 @@ func (t *Tail) Resume(plan *recovery.Plan) error {
 	if err := t.declareCodec(); err != nil {
 		return err
 	}
-	begins := t.hasPlainMeta() || t.Early && !t.supply.IsReady()
+	begins := t.hasPlainMeta() || t.Early && !t.supply.IsReady() && !t.endsBlank()
 	if plan.Proved != 0 && !begins {
 		t.owesSegment = true
 		return t.prove(plan.Proved)
@@ -34,6 +34,9 @@ func (t *Tail) Resume(plan *recovery.Plan) error {
 	}
 	return t.goOn(plan)
 }
+
+// endsBlank reports whether the log has a newest segment without records. A crash loop must not add another at each start.
+func (t *Tail) endsBlank() bool { return len(t.next.Segments) > 0 && !t.newestHasRecords() }
 
 // prove notes in FRONT that the newest segment is durable up to end. So later damage there is no torn tail.
 func (t *Tail) prove(end int64) error {
