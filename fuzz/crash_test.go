@@ -150,6 +150,19 @@ func TestOperationsOfEachKindSurviveEveryCrash(t *testing.T) {
 	require.GreaterOrEqual(t, e.checker.Images(), 2*len(oracle.Kinds()))
 }
 
+func TestReclaimSurvivesEveryCrash(t *testing.T) {
+	seedRandom(t, 1)
+	e := newEnumeration(scale.Pick(t, 2, 6, 40, 400))
+	for i, s := range ReclaimScripts() {
+		if i%scale.Pick(t, 4, 1, 1, 1) == 0 {
+			e.run(t, s)
+		}
+	}
+	e.check(t)
+	e.report(t)
+	require.GreaterOrEqual(t, e.checker.Images(), 20)
+}
+
 // TestLargeRecordsSurviveEveryCrash is about records that are larger than a segment.
 func TestLargeRecordsSurviveEveryCrash(t *testing.T) {
 	seedRandom(t, 1)

@@ -144,6 +144,23 @@ func KindScripts(then string) []Script {
 	return g.list
 }
 
+// ReclaimScripts returns scripts in which Reclaim replaces the newest segment: in the run that has written it, after Close,
+// and after a kill.
+func ReclaimScripts() []Script {
+	var g generator
+	for _, before := range []string{"F", "xF", "Fc", "Fk", "cF", "wF", "h", "AAAAAF"} {
+		for _, o := range []wal.Options{{}, {Sync: wal.SyncNone}, {KeepReady: true}} {
+			g.add(Script{
+				Ops:     beginning + before + string(Draw) + "a",
+				Drawn:   []oracle.Kind{oracle.Reclaim},
+				From:    len(beginning+before) + 1,
+				Options: o,
+			})
+		}
+	}
+	return g.list
+}
+
 // LargeScripts returns scripts with records that are larger than a segment.
 func LargeScripts() (list []Script) {
 	for i, ops := range []string{"L", "aL", "LL", "aLLa", "wiL", "aLc", "aLk", "aLB", "aLt", "aLn", "arL", "arLa", "aBL", "akLa"} {

@@ -218,13 +218,13 @@ func (h *history) batcher(client int, rnd *rand.Rand) {
 	}
 }
 
-// truncator truncates at both ends, and rotates.
+// truncator truncates at both ends, reclaims and rotates.
 func (h *history) truncator(client int, rnd *rand.Rand) {
 	for range calls {
 		var err error
 		c := call{}
 		var end func(answer)
-		switch first, last := h.log.FirstLSN(), h.log.LastLSN(); rnd.IntN(5) {
+		switch first, last := h.log.FirstLSN(), h.log.LastLSN(); rnd.IntN(6) {
 		case 0, 1:
 			c.verb, c.lsn = callBack, last-min(last, wal.LSN(rnd.IntN(4)))
 			end = h.begin(client, c)
@@ -233,6 +233,9 @@ func (h *history) truncator(client int, rnd *rand.Rand) {
 			c.verb, c.lsn = callFront, first+wal.LSN(rnd.IntN(5))
 			end = h.begin(client, c)
 			err = h.log.TruncateFront(c.lsn)
+		case 4:
+			err = h.log.Reclaim(context.Background())
+			end = func(answer) {}
 		default:
 			err = h.log.Rotate()
 			end = func(answer) {}

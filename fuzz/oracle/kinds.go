@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -25,6 +26,7 @@ const (
 	TruncateBack     Kind = "TruncateBack"
 	TruncateFront    Kind = "TruncateFront"
 	Reset            Kind = "Reset"
+	Reclaim          Kind = "Reclaim"
 )
 
 // definition is all that the tests know of a kind.
@@ -78,6 +80,9 @@ var definitions = []definition{
 	}},
 	{kind: TruncateFront, drops: front, draw: drawFront, call: func(l *wal.Log, o Op) (wal.Pending, error) {
 		return wal.Pending{}, l.TruncateFront(o.LSN)
+	}},
+	{kind: Reclaim, call: func(l *wal.Log, _ Op) (wal.Pending, error) {
+		return wal.Pending{}, l.Reclaim(context.Background())
 	}},
 }
 
