@@ -69,6 +69,15 @@ func (c *census) dead() (n int) {
 	return n
 }
 
+// padded returns c as if no segment had fewer bytes than least.
+func (c census) padded(least int64) *census {
+	c.segments = slices.Clone(c.segments)
+	for i := range c.segments {
+		c.segments[i].size = max(c.segments[i].size, least)
+	}
+	return &c
+}
+
 // toLeave returns how many segments must go, so that the others have at most that many dead bytes.
 // It adds the ones that cost nothing more.
 func (c *census) toLeave(most int64) (n int) {

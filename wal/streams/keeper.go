@@ -204,12 +204,27 @@ func (s *Set) finish(ctx context.Context) error {
 	if hasNewKey && s.log.LastLSN() == s.log.Recovery().Last { // Open and Close alone must not make a new key needed
 		return nil
 	}
+	s.reclaimAfterShortRun(ctx)
 	if !s.indexIsOlder(8, 1<<10) || s.saveIndex(ctx, false) != nil {
 		if err := s.recapIfDue(ctx, true); err != nil {
 			return err
 		}
 	}
 	return s.log.Rotate()
+}
+
+// closeReclaimsFor is how long Close may reclaim space.
+const closeReclaimsFor = time.Second
+
+// reclaimAfterShortRun does the keeper's first work of this run, if Close has cut that short. Otherwise a program that always
+// closes soon would never free a segment.
+func (s *Set) reclaimAfterShortRun(ctx context.Context) {
+	if s.keeper.census >= 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, closeReclaimsFor)
+	defer cancel()
+	_ = s.reclaimIfDue(ctx) // the next run goes on
 }
 
 // indexIsOlder reports whether replay takes more ops than a new index would need, plus spare, plus

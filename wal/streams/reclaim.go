@@ -80,6 +80,10 @@ func (s *Set) onDemand(ctx context.Context, work func(context.Context) error) er
 	return err
 }
 
+// smallSegments is the number of small segments that count as a full one. Each short run leaves two, which have few dead
+// bytes but make each Open slower.
+const smallSegments = 100
+
 // reclaimIfDue takes a census if callers have made enough bytes dead, and drops what is worth it.
 func (s *Set) reclaimIfDue(ctx context.Context) error {
 	k := &s.keeper
@@ -118,11 +122,12 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 	}
 	c := s.takeCensus()
 	n, segment := c.dead(), s.sizes.segment
+	padded := c.padded(segment / smallSegments)
 	switch {
 	case full:
 		n = max(n, c.toLeave(c.live/4))
-	case c.toLeave(max(c.live*3/4, segment)) > n: // earlier, it would move records that are about to die
-		n = max(n, c.toLeave(max(c.live/2, segment*3/4)))
+	case padded.toLeave(max(c.live*3/4, segment)) > n: // earlier, it would move records that are about to die
+		n = max(n, padded.toLeave(max(c.live/2, segment*3/4)))
 	}
 	if err := s.dropSegments(ctx, &c, n, false); err != nil {
 		return err
