@@ -43,7 +43,7 @@ func examineAround(cfg Config, cause error) (*Plan, error) {
 	}
 	p.Hidden = p.hiddenEnd()
 	r.EndUnknown = r.EndUnknown || p.Hidden != nil
-	r.MetaUnknown = r.MetaUnknown || r.EndUnknown
+	r.MetaUnknown = r.EndUnknown || r.MetaUnknown && !p.frontHasMeta()
 	if p.Hidden == nil && r.MetaUnknown && !h.passesDamage {
 		p.Hidden = p.lastHole()
 	}
@@ -142,6 +142,11 @@ func (p *Plan) reportHoles() {
 		}
 	}
 	r.Passed = slices.DeleteFunc(r.Passed, func(gap *segment.CorruptError) bool { return h.blamed[Place{gap.Path, gap.Offset}] != 0 })
+}
+
+// frontHasMeta reports whether Close has noted the meta that the scan has found as the newest.
+func (p *Plan) frontHasMeta() bool {
+	return p.Last != nil && p.Front.Trimmed == p.Last.ID && p.Front.MetaSum == segment.SumMeta(p.Last.Header.Salt, p.Meta)
 }
 
 // lastHole returns the newest hole in the segments of the log, or nil.

@@ -105,7 +105,7 @@
 //	unproved  nothing proves that the last records were synced. A mark, a seal or the next
 //	          segment can prove that
 //
-// A read that fails with an I/O error is not in the table: the examination returns the error.
+// A read that fails with an I/O error is not in the table: see "Bad sectors" below.
 //
 // "refuse" changes nothing. "cut" ends the log in this segment. If that is an earlier segment, it
 // becomes the last one, and the recovery removes the newer ones. The log syncs its segments in
@@ -183,6 +183,29 @@
 // If a truncation at the back began a segment, and too little of that is left to show it, the truncated
 // records come back. So package wal allows no such truncation with PassDamage. Do not turn the option on while
 // the log has a segment that one has ended.
+//
+// # Bad sectors
+//
+// A read error proves no damage, so it never makes the recovery cut or give up anything. If a read fails
+// twice, the log is examined again with zeros in place of those bytes, which are passed like damage. The report lists
+// them in Unreadable. That plan counts only if it does not rest on the zeros:
+//
+//	the sector is in            the log goes on if
+//	a slot of FRONT             the other slot is valid
+//	both headers                FRONT, the next opening or the seal before has the salt, or the file is unused
+//	the last segment            Close or a recovery has ended it, or zeros can be read at X; and a later meta
+//	                            verifies, or FRONT has the checksum of the meta, or PassDamage is set
+//	a file after it             zeros can be read in place of its opening group, or FRONT calls it ready
+//	an opening that it needs    no truncation can have dropped the file before it
+//
+// Otherwise the error is a [segment.UnreadableError]: see also [Config.Partial]. It is that too if the log also has damage,
+// unless PassDamage passes that. An examination of all segments passes no unreadable record.
+//
+// The log writes to no file with a bad sector: it replaces FRONT, and begins a new segment.
+//
+// An unreadable opening group may have been a truncation at the back. So readers do not get the last records
+// before it either: 256 for a page, and the rest of their batch. They do get them if one of the two segments has
+// a seal, or with PassDamage.
 //
 // # After damage
 //

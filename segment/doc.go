@@ -319,7 +319,9 @@
 //	152   ready       u64       the salt of a segment without groups that a writer has left for
 //	                            the next one; 0: none
 //	160   salt        u64       a hint: the salt of newest, if its opening group verifies with it
-//	168   -           3920      zero
+//	168   meta sum    u64       a hint: H(salt of trimmed || H(the meta in force at its end, as
+//	                            stored)), or H(that salt) if there is no meta
+//	176   -           3912      zero
 //	4088  checksum    u64       H(bytes 0 to 4087 || offset of the slot as u64)
 //
 // A log exists if FRONT does. Its newest segment is the one with the highest id whose opening group

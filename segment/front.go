@@ -35,6 +35,9 @@ type Front struct {
 	Trimmed uint64
 	Length  int64
 
+	// MetaSum is the [SumMeta] of the meta at the end of segment Trimmed, for a reader that cannot read all of it.
+	MetaSum uint64
+
 	// Ended says that the log is a checkpoint that no writer has opened. It ends at End, whatever
 	// follows in the files. If End.ID is 0, it has no segment.
 	Ended bool
@@ -50,6 +53,15 @@ type Front struct {
 	settled    bool  // both slots say the same
 	bare       bool  // the file has given its spare space back
 	unreadable bool  // the disk cannot read a slot
+}
+
+// SumMeta returns the checksum of a meta, as it is stored in the segment with that salt. nil stands for no meta. Section 8.
+func SumMeta(salt uint64, stored []byte) uint64 {
+	b := binary.LittleEndian.AppendUint64(nil, salt)
+	if stored != nil {
+		b = binary.LittleEndian.AppendUint64(b, xxhash.Sum64(stored))
+	}
+	return xxhash.Sum64(b)
 }
 
 // Settled reports whether both slots were valid and said the same. Then that is durable, since
@@ -98,6 +110,7 @@ const (
 	frtProved     = 144
 	frtReady      = 152
 	frtNewestSalt = 160
+	frtMetaSum    = 168
 	frtSum        = slotSize - 8
 )
 
@@ -124,6 +137,7 @@ func (f Front) encode(off int64) []byte {
 	binary.LittleEndian.PutUint64(b[frtProved:], uint64(f.Proved))
 	binary.LittleEndian.PutUint64(b[frtReady:], f.Ready)
 	binary.LittleEndian.PutUint64(b[frtNewestSalt:], f.NewestSalt)
+	binary.LittleEndian.PutUint64(b[frtMetaSum:], f.MetaSum)
 	f.encodeEnd(b)
 	f.encodeCodecs(b)
 	binary.LittleEndian.PutUint64(b[frtSum:], slotSum(b, off))
@@ -195,6 +209,7 @@ func decodeSlot(b []byte) Front {
 		Ready:      binary.LittleEndian.Uint64(b[frtReady:]),
 		Trimmed:    binary.LittleEndian.Uint64(b[frtTrimmed:]),
 		Length:     int64(binary.LittleEndian.Uint64(b[frtLength:])),
+		MetaSum:    binary.LittleEndian.Uint64(b[frtMetaSum:]),
 		generation: binary.LittleEndian.Uint64(b[frtGeneration:]),
 	}
 	f.Ended, f.End = decodeEnd(b)

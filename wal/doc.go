@@ -198,6 +198,10 @@
 // If the records do not depend on one another, set [Options.PassDamage]. Open then reports the damage and
 // goes on, and only the damaged records are lost.
 //
+// A read error is no damage. A record that the disk cannot read gives an [UnreadableError], and stays in the log.
+// All that does not need those bytes goes on. Open returns that error if they may hide the end of the log or its
+// newest meta. A read-only log then shows what it can read, and [Log.Err] and its readers return the error at the end.
+//
 // # Encryption and compression
 //
 // Options.Codec encrypts records and metas, compresses records, or does both: see [NewCodec]. Checksums

@@ -175,7 +175,8 @@ type Options struct {
 	// Every record that verifies keeps its LSN, even if the rest of its batch is lost. A read of any
 	// other returns a CorruptError with the field Next. The newest meta that verifies is in force.
 	// Logger and the fields Passed, EndUnknown and MetaUnknown of the Report say what Open has found.
-	// Package recovery lists the damage that Open still refuses.
+	// Package recovery lists the damage that Open still refuses. An older meta is also in force if a bad
+	// sector hides the newest one.
 	//
 	// Reset and truncations at the back return errors.ErrUnsupported, since damage could undo them.
 	PassDamage bool

@@ -290,6 +290,42 @@ func TestABadSectorInTheZerosAfterTheEndCostsNothing(t *testing.T) {
 	})
 }
 
+func TestABadSectorInTheNewestSegmentCostsNoMeta(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		metaAt LSN // after which record the newest meta is set; the sector has record 100
+		closed bool
+		opens  bool
+	}{
+		{"no meta, closed", 0, true, true},
+		{"before the sector, closed", 10, true, true},
+		{"in the sector, closed", 100, true, false},
+		{"after the sector, killed", 190, false, true},
+		{"before the sector, killed", 10, false, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			bubble(t, Options{}, func(t *testing.T, l *testLog) {
+				l.fill(int(c.metaAt))
+				if c.metaAt != 0 {
+					l.setMeta("newest")
+				}
+				meta := l.fill(200 - int(c.metaAt)).Meta()
+				if c.closed {
+					l.close()
+				}
+				fsys := l.sectorOf(100).on(l.memory().Clone())
+				if !c.opens {
+					failsWith(t, second(Open("log", &Options{FS: fsys})), ErrUnreadable, "newest meta", "walctl repair log")
+					return
+				}
+				l = l.on(fsys)
+				require.Equal(t, meta, l.fill(1).reopen().Meta())
+				l.holds(150, 201)
+			})
+		})
+	}
+}
+
 func TestABadSlotOfFrontIsLeftBehind(t *testing.T) {
 	bubble(t, Options{}, func(t *testing.T, l *testLog) {
 		l.fill(10).close()

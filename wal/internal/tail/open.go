@@ -1,9 +1,11 @@
 package tail
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
@@ -153,6 +155,7 @@ func (t *Tail) Finish() {
 	// Open takes a file that is shorter than its full size for damaged, unless FRONT has its length.
 	to := t.closingFront()
 	to.Trimmed, to.Length = t.active.Header().ID, t.active.Off()
+	to.MetaSum = segment.SumMeta(t.active.Header().Salt, cmp.Or(t.written.meta, &codec.Meta{}).Stored)
 	if err = t.writeFront(to); err == nil {
 		err = t.active.Trim()
 	}
