@@ -162,12 +162,22 @@ func (q *Queue) measure() error {
 // usageFrom reads only what the limits need.
 func (q *Queue) usageFrom(front ID) (stored int64, oldest time.Time, err error) {
 	if q.opts.MaxBytes > 0 {
-		stored, err = q.inside.Chain.BytesFrom(front)
+		stored, err = q.bytesForLimit(front)
 	}
 	if err == nil && q.opts.MaxAge > 0 && !q.expires() {
 		oldest, err = q.timeForLimit(front)
 	}
 	return stored, oldest, err
+}
+
+// bytesForLimit is Chain.BytesFrom, which may count too much beside a bad sector.
+func (q *Queue) bytesForLimit(id ID) (int64, error) {
+	before, _ := q.inside.Chain.Sectors.Stats()
+	stored, err := q.inside.Chain.BytesFrom(id)
+	if after, readErr := q.inside.Chain.Sectors.Stats(); after > before {
+		q.reportInexact("MaxBytes", readErr)
+	}
+	return stored, err
 }
 
 // timeForLimit is timeNear. An unreadable item has the age of a later one, and none if there is no such item.

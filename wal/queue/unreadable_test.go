@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -96,7 +97,7 @@ func missingKey(r *rig, first int) func() {
 
 func withEachTrouble(t *testing.T, o queue.Options, first int, test func(t *testing.T, r *rig, heal func())) {
 	o.Log.SegmentSize = 16 << 10
-	for name, begin := range map[string]trouble{"key": missingKey} {
+	for name, begin := range map[string]trouble{"sector": badSector, "key": missingKey} {
 		t.Run(name, func(t *testing.T) {
 			run(t, o, func(t *testing.T, r *rig) {
 				heal := begin(r, first)
@@ -178,6 +179,31 @@ func TestABusyConsumerTriesUnreadableItemsOnceAMinute(t *testing.T) {
 	})
 }
 
+func TestGoroutinesThatShareAConsumerGetEachItemOnce(t *testing.T) {
+	withEachTrouble(t, queue.Options{MaxPending: 8}, 20, func(t *testing.T, r *rig, heal func()) {
+		c := r.consumer("a")
+		got := make(chan queue.ID, 100)
+		var workers sync.WaitGroup
+		for range 4 {
+			workers.Go(func() {
+				_ = ship(t.Context(), c, func(item queue.Item) error { // until Close
+					got <- item.ID
+					return nil
+				})
+			})
+		}
+		pass(10 * time.Second)
+		require.Equal(t, 60, len(got)+r.stats().Consumers[0].Unreadable)
+		require.Less(t, len(got), 60)
+		heal()
+		pass(2 * time.Second)
+		require.Zero(t, c.Lag())
+		require.Len(t, got, 60)
+		require.NoError(t, r.Close())
+		workers.Wait()
+	})
+}
+
 func TestMaxBytesHoldsBesideUnreadableItems(t *testing.T) {
 	for _, first := range []int{1, 20} {
 		withEachTrouble(t, queue.Options{MaxBytes: 100_000, WhenFull: queue.Refuse}, first, func(t *testing.T, r *rig, _ func()) {
@@ -196,6 +222,28 @@ func TestMaxBytesHoldsBesideUnreadableItems(t *testing.T) {
 			require.LessOrEqual(t, len(r.Log().Segments()), 11)
 			require.InDelta(t, 88, len(r.take("a")), 6)
 		})
+	}
+}
+
+func TestABadHeadLeavesMaxBytesAlone(t *testing.T) {
+	for _, policy := range []queue.Policy{queue.Block, queue.Refuse, queue.DropOldest} {
+		for _, off := range []int64{0, page} { // the header, and the opening group
+			for segment := range 2 {
+				run(t, queue.Options{MaxBytes: 100_000, WhenFull: policy, Log: wal.Options{SegmentSize: 16 << 10}}, func(t *testing.T, r *rig) {
+					for range 40 {
+						r.put(1, 1000)
+					}
+					r.crashWith(r.Log().Segments()[segment].Path, off)
+					require.NoError(t, r.tryPut(20, 1000), "the queue has room")
+					require.Regexp(t, `cannot measure a limit exactly.*MaxBytes.*\.seg`, r.logs.String())
+					require.Zero(t, r.stats().Dropped)
+					if policy == queue.DropOldest {
+						r.put(60, 1000)
+						require.LessOrEqual(t, r.stats().Bytes, r.opts.MaxBytes)
+					}
+				})
+			}
+		}
 	}
 }
 
