@@ -142,6 +142,9 @@ func (r *rescuer) read(f *damagedFile) {
 		if f.size < f.pin.Length {
 			r.damaged(f.Path, f.size, &segment.CorruptError{Path: f.Path, Offset: f.size, LSN: r.next, Reason: "the file was cut short"})
 		}
+		if r.used && r.next != 0 && r.next < end { // a recovery that passes damage has ended the segment there
+			r.damaged(f.Path, limit, errNoTrace)
+		}
 		r.reach(end)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -17,8 +18,10 @@ import (
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
+	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/queue"
 )
 
 const page = 4096
@@ -185,7 +188,7 @@ func TestRepairGivesUpOnlyTheRecordsInABadSectorAndOnlyWhenTold(t *testing.T) {
 			require.Equal(t, exitSound, r.exit, where)
 		}
 		require.Equal(t, old, read(t, mem, filepath.Join(dir, ".unreadable-"+filepath.Base(s.name))), where)
-		if slices.Contains(hidden, longLast) {
+		if plan := must(recovery.Examine(recovery.Config{FS: fsys, Dir: dir})); plan.Report.Last < longLast {
 			require.Contains(t, where, "may hide the end")
 			require.ErrorIs(t, startNode(fsys, dir), wal.ErrRestored, where)
 		}
@@ -224,4 +227,202 @@ func TestRepairFillsABadSectorFromABackup(t *testing.T) {
 		require.Equal(t, exitSound, r.exit, where+r.errors)
 		require.Empty(t, lacking(t, fsys, where), where)
 	})
+}
+
+func TestNoCommandSucceedsWithLessAtABadSector(t *testing.T) {
+	lines := []string{"cat log", "dump log", "export log -", "recover log -", "stats log", "diff log copy", "keys log"}
+	eachSector(t, func(mem *memfs.Mem) { backUp(t, mem, copyOfLog) }, func(mem *memfs.Mem, s sector, where string) {
+		for _, line := range lines {
+			want := walctl(mem, "", strings.Fields(line)...)
+			if got := walctl(s.on(mem), "", strings.Fields(line)...); got.exit == exitSound {
+				require.Equal(t, want.out, got.out, where+line)
+			}
+		}
+		if walctl(s.on(mem), "", "backup", dir, "new").exit == exitSound {
+			require.Equal(t, walctl(mem, "", "cat", dir), walctl(mem, "", "cat", "new"), where)
+		}
+	})
+}
+
+func TestRecoverSavesAllRecordsBesideABadSector(t *testing.T) {
+	eachSector(t, func(*memfs.Mem) {}, func(mem *memfs.Mem, s sector, where string) {
+		hidden := hiddenBy(t, mem, s)
+		r := walctl(s.on(mem), "", "recover", dir, "-")
+		for lsn := longFirst; lsn <= longLast; lsn++ {
+			require.Equal(t, !slices.Contains(hidden, lsn), strings.Contains(r.out, longRecord(lsn)), "%sLSN %d: %s", where, lsn, r.errors)
+		}
+		require.Subset(t, inRanges(r.errors), hidden, where+r.errors)
+	})
+}
+
+func TestRepairOfABadSectorWantsItsExactRecords(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		mem, _ := longLog(t, "meta")
+		before := filesOf(t, mem, dir)
+		fsys := sectorWith(t, mem, "<20>").on(mem)
+		answers(t, fsys, "repair -n log", exitError, "walctl repair -accept-loss 19-23 log")
+		answers(t, fsys, "repair -accept-loss 19-24 log", exitError, "the bad sectors hide 19-23")
+		answers(t, fsys, "repair -accept-loss 19-23 -reuse-lsns log", exitError, "would give up 19-60")
+		answers(t, sector{"log/FRONT", 0, page}.on(mem), "repair -n log", exitError, "would repair: log/FRONT at 0")
+		answers(t, sector{path(2), 0, page}.on(mem), "repair -n log", exitError, "would repair: log/0000000000000002.seg at 0")
+		require.Equal(t, before, filesOf(t, mem, dir))
+		require.NoError(t, startNode(mem, dir))
+	})
+}
+
+func TestRepairGivesNothingUpIfNoReadSucceeds(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		_, mem := longLog(t, "meta")
+		before := filesOf(t, mem, dir)
+		fsys := memfs.NewFaulty(mem)
+		fsys.Set(memfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == vfs.ReadAt }})
+		require.Equal(t, exitError, walctl(fsys, "", "repair", dir).exit)
+		require.Equal(t, before, filesOf(t, mem, dir))
+	})
+}
+
+func TestCrashDuringTheRepairOfABadSectorHidesNoLoss(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		_, sound := longLog(t, "meta")
+		end := sectorWith(t, sound, "<60>")
+		hidden := hiddenBy(t, sound, end)
+		old := read(t, sound, end.name)
+		command := printedLoss.FindStringSubmatch(walctl(end.on(sound.Clone()), "", "repair", "-search", "0", dir).out)[1]
+		giveUp := func(fsys vfs.FS) { answers(t, fsys, command+" -search 0", exitSound, "") }
+		for call, state := range statesOf(memfs.NewCrashFrom(sound, page), func(fsys vfs.FS) { giveUp(end.on(fsys)) }) {
+			state.Each(scale.Pick(t, 2, 4, 20, 100), uint64(call), func(picks []int) bool {
+				where := fmt.Sprintf("call %d:\n%s", call, state.Describe(picks))
+				image := state.Image(picks)
+				var fsys vfs.FS = image
+				if bytes.Equal(old, read(t, image, end.name)) {
+					fsys = end.on(image)
+				} else {
+					require.Equal(t, old, read(t, image, filepath.Join(dir, ".unreadable-"+filepath.Base(end.name))), where)
+				}
+				require.Error(t, startNode(fsys, dir), where)
+				if vfs.HasFile(image, "log/.giving-up") || fsys != image {
+					giveUp(fsys)
+				}
+				require.ErrorIs(t, startNode(fsys, dir), wal.ErrRestored, where)
+				require.Equal(t, hidden, lacking(t, fsys, where), where)
+				return true
+			})
+		}
+	})
+}
+
+// A crash may come before the owner has seen the zeros. They must look like damage by themselves.
+func TestZerosAtTheEndOfAQueueAreNoCleanEnd(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		mem := memfs.NewMem()
+		q := must(queue.Open(dir, outboxOptions(mem, nil)))
+		defer q.Close()
+		must(q.Consumer("mail"))
+		must(q.Put(t.Context(), []byte("first")))
+		pass()
+		must(q.Put(t.Context(), bytes.Repeat([]byte("x"), 4000)))
+		pass()
+		must(q.Put(t.Context(), []byte("hidden")))
+		killed := mem.Clone()
+		fsys := sectorWith(t, killed, "hidden").on(killed)
+		require.Contains(t, obey(t, fsys, dir), "may hide the end")
+		require.True(t, must(recovery.Examine(recovery.Config{FS: fsys, Dir: dir, PassDamage: true})).Report.EndUnknown)
+		require.Regexp(t, "^(damaged2 )?first (damaged. )+new$", mailed(t, fsys, dir, nil))
+	})
+}
+
+func TestRepairReplacesTheLedgerOfAQueue(t *testing.T) {
+	withOutbox(t, func(t *testing.T, mem vfs.FS, c *wal.Codec, _ string) {
+		fsys := sector{"log/LEDGER", 0, page}.on(mem)
+		answers(t, fsys, "verify log", exitError, "log/LEDGER at 0: the disk cannot read it")
+		answers(t, fsys, "repair log", exitSound, "items may come again")
+		answers(t, fsys, "verify log", exitSound, "")
+		require.Contains(t, mailed(t, fsys, dir, c), "item4 item5 new")
+	})
+}
+
+func TestRepairNamesTheStreamsInABadSector(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		mem := memfs.NewMem()
+		set := openSetIn(t, mem, dir)
+		a, b := must(set.Create("a", 1)), must(set.Create("b", 1))
+		appendTo(a, strings.Repeat("x", 2*page))
+		appendTo(b, strings.Repeat("y", page)+"hidden"+strings.Repeat("y", page))
+		appendTo(a, "last")
+		require.NoError(t, a.TruncateFront(2))
+		require.NoError(t, set.Close())
+
+		dead := sector{path(1), 2 * page, page}.on(mem.Clone())
+		answers(t, dead, "repair log", exitSound, "replace the file")
+		require.Contains(t, streamsIn(t, dead, dir), "hidden")
+
+		fsys := sectorWith(t, mem, "hidden").on(mem)
+		require.Contains(t, obey(t, fsys, dir), `lost in stream "b": record 1`)
+		require.Equal(t, "a() 2: last; b() 1: ?; ", streamsIn(t, fsys, dir))
+	})
+}
+
+func TestAKindThatNeedsAllRecordsEndsAtABadSector(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		mem, _ := longLog(t, metaOf["hashiraft"])
+		fsys := sectorWith(t, mem, "<48>").on(mem)
+		answers(t, fsys, "repair -accept-loss 46-50 log", exitError, "cannot go on after a gap")
+		require.Contains(t, obey(t, fsys, dir), "AcceptRestored")
+		require.ErrorIs(t, startNode(fsys, dir), wal.ErrRestored)
+		answers(t, fsys, "verify log", exitSound, "records 11 to 45")
+	})
+}
+
+// A reader of the sound disk passes such a sector, so it must pass the zeros too.
+func TestRepairOfASectorBetweenRecordsCostsNone(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		mem := memfs.NewMem()
+		l := must(wal.Open(dir, &wal.Options{FS: mem}))
+		appendAll(t, l, "one")
+		setMeta(t, l, strings.Repeat("m", 3*page))
+		setMeta(t, l, "meta")
+		appendAll(t, l, "two")
+		require.NoError(t, l.Close())
+		fsys := sector{path(1), 2 * page, page}.on(mem)
+		answers(t, fsys, "repair log", exitSound, "the program can start")
+		require.NoError(t, startNode(fsys, dir))
+		l = must(wal.Open(dir, &wal.Options{FS: fsys}))
+		defer l.Close()
+		for _, err := range l.Records(1) {
+			require.NoError(t, err)
+		}
+	})
+}
+
+func TestRepairOfABadSectorOnAFullDiskSaysWhatItNeeds(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		mem, _ := longLog(t, "meta")
+		names := must(mem.List(dir))
+		s := sectorWith(t, mem, "<20>")
+		disk := memfs.NewCrashFrom(mem, 512)
+		disk.SetLimit(disk.Used() + page)
+		fsys := s.on(disk)
+		answers(t, fsys, "repair -accept-loss 19-23 log", exitError, "needs 20112 bytes: free that much")
+		require.Equal(t, names, must(disk.List(dir)))
+		disk.SetLimit(disk.Used() + 20112 + page)
+		answers(t, fsys, "repair -accept-loss 19-23 log", exitSound, "")
+	})
+}
+
+func TestReplacedFileKeepsItsModeAndLeavesItsOtherNamesAlone(t *testing.T) {
+	t.Chdir(t.TempDir())
+	l := open(t, vfs.OS())
+	appendAll(t, l, "one")
+	require.NoError(t, l.Rotate())
+	require.NoError(t, l.Close())
+	for _, name := range []string{"log/FRONT", path(1)} {
+		require.NoError(t, os.Chmod(name, 0o640))
+		mode := must(os.Stat(name)).Mode() // Windows has fewer
+		require.NoError(t, os.Link(name, "link"))
+		answers(t, sector{name, 0, page}.on(vfs.OS()), "repair log", exitSound, "the log is whole")
+		now := must(os.Stat(name))
+		require.Equal(t, mode, now.Mode())
+		require.False(t, os.SameFile(now, must(os.Stat("link"))))
+		require.NoError(t, os.Remove("link"))
+	}
 }

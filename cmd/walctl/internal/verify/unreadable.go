@@ -126,7 +126,10 @@ func (u *Unreadable) Summary() string {
 // Advice says what the sectors hide, and what to do. from is the copy that has filled some of them, or "".
 func (u *Unreadable) Advice(from string) (lines []string) {
 	for _, gap := range u.cost.Gaps {
-		lines = append(lines, fmt.Sprintf("%s: %s at %d: %s", words.Gap(gap), gap.Path, gap.Offset, words.Reason(gap.Why)))
+		var hole *segment.UnreadableError
+		if errors.As(gap.Why, &hole) {
+			lines = append(lines, fmt.Sprintf("%s: %s at %d: %s", words.Gap(gap), hole.Path, hole.Offset, words.Reason(hole)))
+		}
 	}
 	if u.hidesEnd() {
 		lines = append(lines, "The sector may hide the end of the log. Nothing says whether later records were acknowledged.")
