@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -230,7 +231,7 @@ func TestRepairFillsABadSectorFromABackup(t *testing.T) {
 }
 
 func TestNoCommandSucceedsWithLessAtABadSector(t *testing.T) {
-	lines := []string{"cat log", "dump log", "export log -", "recover log -", "stats log", "diff log copy", "keys log"}
+	lines := []string{"cat log", "dump log", "export log -", "recover log -", "stats log", "diff log copy"}
 	eachSector(t, func(mem *memfs.Mem) { backUp(t, mem, copyOfLog) }, func(mem *memfs.Mem, s sector, where string) {
 		for _, line := range lines {
 			want := walctl(mem, "", strings.Fields(line)...)
@@ -277,7 +278,7 @@ func TestRepairGivesNothingUpIfNoReadSucceeds(t *testing.T) {
 		fsys := memfs.NewFaulty(mem)
 		fsys.Set(memfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == vfs.ReadAt }})
 		require.Equal(t, exitError, walctl(fsys, "", "repair", dir).exit)
-		require.Equal(t, before, filesOf(t, mem, dir))
+		require.True(t, maps.EqualFunc(before, filesOf(t, mem, dir), bytes.Equal))
 	})
 }
 

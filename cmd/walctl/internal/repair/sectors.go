@@ -51,10 +51,10 @@ func (t *target) replaceFiles(ctx context.Context, log content.Log, o Options) e
 	if err != nil {
 		return err
 	}
-	_, _, frontErr := t.ReadFront()
+	_, _, frontErr := t.ReadFront() // without it, nothing says which records the log should have
 	var lacking []string
 	for _, path := range t.drafts.Paths() {
-		if cost.IsIn(path) || filepath.Base(path) == segment.FrontName && frontErr != nil {
+		if cost.IsIn(path) || frontErr != nil {
 			lacking = append(lacking, path)
 		} else if err := t.replace(path); err != nil {
 			return err
