@@ -170,6 +170,10 @@ func (d *damagedDir) segment(id uint64, pin *segment.Pin) *damagedFile {
 		if f.lostHeader() && pin != nil && d.adopt(f, id, pin.Salt) {
 			return f
 		}
+		isNewest := f.id == id && id == d.front.Newest && errors.Is(f.err, segment.ErrUnreadable)
+		if isNewest && d.adopt(f, id, d.front.NewestSalt) {
+			return f
+		}
 	}
 	for _, f := range d.found {
 		if !f.known && f.id == id {
@@ -204,20 +208,21 @@ func (d *damagedDir) adopt(f *damagedFile, id, salt uint64) bool {
 	if !slices.ContainsFunc(f.traces, func(t segment.Trace) bool { return t.Fits(salt) }) {
 		return false
 	}
-	f.Header = segment.Header{Log: d.front.Log, ID: id, Salt: salt, Unit: d.unit(), Compat: segment.CompatReused} // it may be
+	f.Header = segment.Header{Log: d.front.Log, ID: id, Salt: salt, Unit: d.unit(f, salt), Compat: segment.CompatReused} // it may be
 	f.id, f.known, f.named, f.err = id, true, f.named && f.id == id, nil
 	d.reading(f, func() { f.opens = f.ReadFirst(f.size) == nil })
 	return true
 }
 
-// unit returns that of the log's segments: they have the same.
-func (d *damagedDir) unit() int64 {
+// unit returns that of lost, which has that salt. The segments of a log have the same.
+func (d *damagedDir) unit(lost *damagedFile, salt uint64) int64 {
 	for _, f := range d.found {
 		if f.known {
 			return f.Header.Unit
 		}
 	}
-	return 8
+	d.reading(lost, func() { lost.RebuildHeader(d.front.Log, lost.id, salt, lost.size) })
+	return max(lost.Header.Unit, 8)
 }
 
 // followSeals finds the headers that were lost and that only the seal of the segment before names.

@@ -178,7 +178,7 @@ func (r *Reader) failed() error {
 	if err == nil {
 		err = e.Lacks(r.next)
 	}
-	inHead := r.log.chain.PassDamage && r.next == e.Base() && r.survey == nil // a Seek would not pass the damage
+	inHead := r.next == e.Base() && r.survey == nil // a Seek would not pass the damage
 	switch {
 	case errors.Is(err, ErrUnreadable): // the sector may lie before the record
 		if r.sought != r.next {

@@ -147,6 +147,20 @@ func lacking(t *testing.T, fsys vfs.FS, where string) (lacks []wal.LSN) {
 			require.Equal(t, longRecord(lsn), string(data), where)
 		}
 	}
+	var skipped []wal.LSN
+	for r, next := must(l.NewReader(longFirst)), longFirst; next <= min(l.LastLSN(), longLast); {
+		if r.Next() {
+			next++
+			continue
+		}
+		var damage *wal.CorruptError
+		require.ErrorAs(t, r.Err(), &damage, where)
+		for ; next < damage.Next; next++ {
+			skipped = append(skipped, next)
+		}
+		require.NoError(t, r.Seek(next))
+	}
+	require.Subset(t, lacks, skipped, where)
 	appendAll(t, l, "more")
 	return lacks
 }
@@ -230,13 +244,16 @@ func TestRepairFillsABadSectorFromABackup(t *testing.T) {
 	})
 }
 
+// A dump shows the meta later if its first copy lies between dropped records.
+var anyMeta = regexp.MustCompile(`(?m)^(meta, |."meta").*\n`)
+
 func TestNoCommandSucceedsWithLessAtABadSector(t *testing.T) {
-	lines := []string{"cat log", "dump log", "export log -", "recover log -", "stats log", "diff log copy"}
+	lines := []string{"cat log", "dump log", "export -json log -", "recover -json log -", "stats log", "diff log copy"}
 	eachSector(t, func(mem *memfs.Mem) { backUp(t, mem, copyOfLog) }, func(mem *memfs.Mem, s sector, where string) {
 		for _, line := range lines {
 			want := walctl(mem, "", strings.Fields(line)...)
 			if got := walctl(s.on(mem), "", strings.Fields(line)...); got.exit == exitSound {
-				require.Equal(t, want.out, got.out, where+line)
+				require.Equal(t, anyMeta.ReplaceAllString(want.out, ""), anyMeta.ReplaceAllString(got.out, ""), where+line)
 			}
 		}
 		if walctl(s.on(mem), "", "backup", dir, "new").exit == exitSound {
@@ -374,8 +391,8 @@ func TestAKindThatNeedsAllRecordsEndsAtABadSector(t *testing.T) {
 	})
 }
 
-// A reader of the sound disk passes such a sector, so it must pass the zeros too.
-func TestRepairOfASectorBetweenRecordsCostsNone(t *testing.T) {
+// A reader passes such a sector, but ends at zeros.
+func TestRepairOfASectorBetweenRecordsWantsConsent(t *testing.T) {
 	inStillTime(t, func(t *testing.T) {
 		mem := memfs.NewMem()
 		l := must(wal.Open(dir, &wal.Options{FS: mem}))
@@ -385,14 +402,18 @@ func TestRepairOfASectorBetweenRecordsCostsNone(t *testing.T) {
 		appendAll(t, l, "two")
 		require.NoError(t, l.Close())
 		fsys := sector{path(1), 2 * page, page}.on(mem)
-		answers(t, fsys, "repair log", exitSound, "the program can start")
+		require.Contains(t, obey(t, fsys, dir), "A reader then ends at the gap")
 		require.NoError(t, startNode(fsys, dir))
-		l = must(wal.Open(dir, &wal.Options{FS: fsys}))
-		defer l.Close()
-		for _, err := range l.Records(1) {
-			require.NoError(t, err)
-		}
+		answers(t, fsys, "cat log 2", exitSound, "two")
 	})
+}
+
+func TestRepairRebuildsTheHeaderOfTheOnlySegment(t *testing.T) {
+	mem := crashed(t, "one", "two")
+	fsys := sector{path(1), 0, page}.on(mem)
+	answers(t, fsys, "recover log -", exitSound, "two")
+	answers(t, fsys, "repair log", exitSound, "the log is whole")
+	answers(t, fsys, "verify log", exitSound, "records 1 to 2")
 }
 
 func TestRepairOfABadSectorOnAFullDiskSaysWhatItNeeds(t *testing.T) {

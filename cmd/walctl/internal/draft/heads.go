@@ -22,6 +22,9 @@ type Cost struct {
 
 	// MayRevive says that the start of a segment was lost. If a truncation at the back began it, its records are back.
 	MayRevive bool
+
+	// StopsReaders says that a gap lies between two records of one segment. A reader ends there, even if no record is lost.
+	StopsReaders bool
 }
 
 // IsIn reports whether the file has a gap.
@@ -52,6 +55,8 @@ func (d *Dir) Finish(ctx context.Context, live bool) (cost Cost, err error) {
 			noteStarts(starts, paths, p)
 		}
 		if p.Kind == recovery.PieceRecord {
+			isAfterGap := len(cost.Gaps) > 0 && cost.Gaps[len(cost.Gaps)-1].LSN > last.LSN
+			cost.StopsReaders = cost.StopsReaders || isAfterGap && p.Path == last.Path
 			last = p
 		}
 	}

@@ -100,7 +100,8 @@ func (v *Result) noteSectors(ctx context.Context, n *Notes) {
 	if !v.found.hasMeta() {
 		k = v.log.Kind(ctx, nil)
 	}
-	n.addf("%s", openNote(openRefusal(recovery.Config{FS: v.cfg.FS, Dir: v.cfg.Dir, Live: true}, k), k))
+	outlook, refusal := startBesideSectors(v.log, true, k, v.found)
+	n.addf("%s", openNote(outlook, refusal, k))
 	n.addf("To replace a file with a bad sector, or to learn what that costs: walctl repair %s", v.log.Operands())
 	if _, _, err := v.log.ReadFront(); err == nil && v.Gaps != nil {
 		n.addf("To take what cannot be read from a backup or another copy: walctl repair -from COPY %s", v.log.Operands())

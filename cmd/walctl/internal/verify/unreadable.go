@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/draft"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/kind"
+	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -23,6 +24,7 @@ type Unreadable struct {
 
 	cost    draft.Cost
 	first   error          // of the first bad sector
+	outlook outlook        // of the owner, while the sectors are there
 	drafted *recovery.Plan // of all segments, with the zeros
 	passed  *recovery.Plan // of a recovery that passes the zeros
 	set     *SetCheck      // after that recovery; nil: the log is no set, or walctl lacks its keys
@@ -32,14 +34,14 @@ type Unreadable struct {
 func FindUnreadable(ctx context.Context, log content.Log, drafts *draft.Dir, cost draft.Cost, path string,
 	live bool) (u *Unreadable, err error) {
 	u = &Unreadable{cost: cost, first: drafts.Error(path)}
-	disk := log.FS
+	disk := log
 	log.FS = drafts
 	cfg := recovery.Config{FS: drafts, Dir: log.Path, Live: live, Full: true}
 	u.Loss, err = FindLoss(ctx, log, cfg)
 	if err != nil {
 		return nil, err
 	}
-	u.readErr = openRefusal(recovery.Config{FS: disk, Dir: log.Path, Live: live}, u.Kind)
+	u.outlook, u.readErr = startBesideSectors(disk, live, u.Kind, u.found)
 	u.drafted, err = recovery.Examine(cfg)
 	if err != nil {
 		return nil, err
@@ -56,14 +58,49 @@ func FindUnreadable(ctx context.Context, log content.Log, drafts *draft.Dir, cos
 	return u, err
 }
 
-// openRefusal returns why the owner's wal.Open fails on the disk as it is, or nil.
-func openRefusal(cfg recovery.Config, k *kind.Kind) error {
-	cfg.PassDamage = k.OnDamage == kind.Passes
-	plan, err := recovery.Examine(cfg)
-	if err != nil {
-		return err
+// startBesideSectors says whether the owner starts with the log as it is. found is what Rescue finds. The error says
+// why its Open fails, and may be nil even then.
+func startBesideSectors(log content.Log, live bool, k *kind.Kind, found readable) (outlook, error) {
+	plan, err := recovery.Examine(recovery.Config{FS: log.FS, Dir: log.Path, Live: live, PassDamage: k.OnDamage == kind.Passes})
+	if err == nil {
+		err = plan.Refusal()
 	}
-	return plan.Refusal()
+	switch {
+	case err != nil:
+		return refuses, err
+	case k.HasStreams:
+		return startOfSet(log)
+	case found.lost == 0, k.OnDamage == kind.Passes:
+		return starts, nil
+	}
+	return Loss{Kind: k, log: log, found: found, start: plan}.startOfOwner(), nil
+}
+
+// startOfSet says whether a set opens, and the machines in it.
+func startOfSet(log content.Log) (outlook, error) {
+	set, err := log.ReadSet()
+	if log.Keys.CannotDecode(err) {
+		return mayStart, nil
+	}
+	if err != nil {
+		return refuses, err
+	}
+	defer set.Close() // it was only read
+	for _, st := range set.Streams() {
+		root, err := machinefmt.ParseRoot(st.Meta())
+		if err != nil {
+			continue
+		}
+		for _, err := range st.Records(max(root.Covered+1, st.FirstLSN())) {
+			if err != nil && root.Kind == machinefmt.InStore {
+				return mayStart, nil
+			}
+			if err != nil {
+				return refuses, nil
+			}
+		}
+	}
+	return starts, nil
 }
 
 // Records returns the records that the sectors hide, as -accept-loss takes them.
@@ -94,9 +131,11 @@ func (u *Unreadable) hidesEnd() bool {
 
 func (u *Unreadable) mayTruncateBack() bool { return !u.Kind.KeepsLSNs() }
 
+func (u *Unreadable) stopsReaders() bool { return u.cost.StopsReaders && !u.Kind.KeepsLSNs() }
+
 // IsHarmless reports whether the owner needs nothing that the sectors hide.
 func (u *Unreadable) IsHarmless() bool {
-	if u.passed.Refusal() != nil || u.LosesNewest() {
+	if u.passed.Refusal() != nil || u.LosesNewest() || u.stopsReaders() {
 		return false
 	}
 	return u.Records() == noRecords || u.set != nil && u.set.IsWhole()
@@ -148,7 +187,7 @@ func (u *Unreadable) Advice(from string) (lines []string) {
 		u.from = from
 		return append(lines, u.AdviceAfterRepair()...)
 	}
-	lines = slices.Concat(lines, u.rescueAdvice(), []string{openNote(u.readErr, u.Kind)}, u.GapConsequences())
+	lines = slices.Concat(lines, u.rescueAdvice(), []string{openNote(u.outlook, u.readErr, u.Kind)}, u.GapConsequences())
 	switch {
 	case u.Kind.HasStreams && u.set == nil:
 		return append(lines, passKeysForStreams)
@@ -173,6 +212,9 @@ func (u *Unreadable) GapConsequences() (lines []string) {
 			lines = append(lines, u.set.stoppedAdvice())
 		}
 	}
+	if u.stopsReaders() {
+		lines = append(lines, "A reader then ends at the gap with a CorruptError. The program can go on with a Seek to its field Next.")
+	}
 	if u.hidesEnd() {
 		lines = append(lines, fmt.Sprintf("The log then goes on with LSN %d, which a lost record may have had.", u.passed.Next))
 	}
@@ -185,15 +227,17 @@ func (u *Unreadable) GapConsequences() (lines []string) {
 	return lines
 }
 
-// openNote says whether the owner opens a log with bad sectors. refusal is from openRefusal.
-func openNote(refusal error, k *kind.Kind) string {
+// openNote says whether the owner opens a log with bad sectors. The arguments are from startBesideSectors.
+func openNote(o outlook, refusal error, k *kind.Kind) string {
 	switch {
 	case errors.Is(refusal, segment.ErrCorrupt):
 		return "Open refuses this log and changes nothing: " + words.Plain(refusal)
 	case refusal != nil:
 		return "Open refuses this log and changes nothing, as long as the disk cannot read these bytes."
-	case k.OnDamage == kind.Opens, k.OnDamage == kind.Passes:
+	case o == starts:
 		return "Open succeeds. Only reads that need these bytes fail."
+	case o == refuses:
+		return "The program does not open the log, since it needs these records at its start."
 	}
-	return fmt.Sprintf("The log has %s, which opens unless it needs these bytes at its start.", k.Name)
+	return fmt.Sprintf("The log has %s. Its program starts only if it has these records elsewhere, or does not need them.", k.Name)
 }
