@@ -92,7 +92,7 @@ const (
 func longLog(t *testing.T, meta string) (closed, killed *memfs.Mem) {
 	closed = memfs.NewMem()
 	inStillTime(t, func(t *testing.T) {
-		o := &wal.Options{FS: closed, SegmentSize: 32 << 10}
+		o := &wal.Options{FS: closed, SegmentSize: 32 << 10, KeepReady: true}
 		l := must(wal.Open(dir, o))
 		setMeta(t, l, meta)
 		var last wal.Batch
@@ -244,8 +244,8 @@ func TestRepairFillsABadSectorFromABackup(t *testing.T) {
 	})
 }
 
-// A dump shows the meta later if its first copy lies between dropped records.
-var anyMeta = regexp.MustCompile(`(?m)^(meta, |."meta").*\n`)
+// A dump shows the meta later if its first copy lies between dropped records. Other files are no part of the log.
+var mayDiffer = regexp.MustCompile(`(?m)^(other |meta, |."meta").*\n`)
 
 func TestNoCommandSucceedsWithLessAtABadSector(t *testing.T) {
 	lines := []string{"cat log", "dump log", "export -json log -", "recover -json log -", "stats log", "diff log copy"}
@@ -253,7 +253,7 @@ func TestNoCommandSucceedsWithLessAtABadSector(t *testing.T) {
 		for _, line := range lines {
 			want := walctl(mem, "", strings.Fields(line)...)
 			if got := walctl(s.on(mem), "", strings.Fields(line)...); got.exit == exitSound {
-				require.Equal(t, anyMeta.ReplaceAllString(want.out, ""), anyMeta.ReplaceAllString(got.out, ""), where+line)
+				require.Equal(t, mayDiffer.ReplaceAllString(want.out, ""), mayDiffer.ReplaceAllString(got.out, ""), where+line)
 			}
 		}
 		if walctl(s.on(mem), "", "backup", dir, "new").exit == exitSound {

@@ -64,6 +64,9 @@ func readHead(fsys vfs.FS, path string, id uint64) (*recovery.Head, error) {
 	h := &recovery.Head{File: segment.File{ReaderAt: file, Path: path}, ID: id, Size: info.Size}
 	if id != anyID {
 		h.Header, err = segment.ReadHeader(file, path, id)
+		if errors.Is(err, segment.ErrUnreadable) {
+			h.Header, err = recovery.RebuildHeader(recovery.Config{FS: fsys, Dir: filepath.Dir(path)}, id)
+		}
 	} else {
 		buf := make([]byte, min(info.Size, segment.HeaderSize))
 		if _, err := file.ReadAt(buf, 0); err != nil {

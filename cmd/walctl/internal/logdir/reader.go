@@ -158,6 +158,9 @@ func (r *reader) endLost() error {
 	if r.why == nil && r.survey.Plan != nil {
 		r.why = r.lacksEnd(r.survey.Plan.Report.Corruptions)
 	}
+	if r.why == nil {
+		r.why = r.hiddenSegment()
+	}
 	if r.why == nil || r.why == errDropped {
 		return nil
 	}
@@ -181,6 +184,19 @@ func (r *reader) lacksEnd(found []*segment.CorruptError) error {
 		id, ok := segment.ParseName(filepath.Base(c.Path))
 		if ok && (r.at == nil || id >= r.at.ID) && (c.LSN == 0 || c.LSN >= r.next) {
 			return c
+		}
+	}
+	return nil
+}
+
+// hiddenSegment returns the read error of a newer segment that may have records, or nil.
+func (r *reader) hiddenSegment() error {
+	plan := r.survey.Plan
+	for _, h := range r.survey.Segments {
+		err := cmp.Or(h.HeaderErr, h.OpeningErr)
+		isNewer := r.at == nil || h.ID > r.at.ID
+		if isNewer && errors.Is(err, segment.ErrUnreadable) && (plan == nil || h.ID <= plan.Pin.ID) {
+			return err
 		}
 	}
 	return nil
