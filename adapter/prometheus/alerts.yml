@@ -50,6 +50,22 @@ groups:
           summary: Log {{ $labels.log }} on {{ $labels.instance }} has a damaged or missing file.
           description: Keep your backups, and run walctl verify. The alert lasts until the log is opened again.
 
+      # Not increase(): Open may meet the sector before the first scrape. The alert ends an hour after the
+      # last failed read. If the log had as many before an Open, the reset of a counter shows that Open.
+      - alert: TidemarkLogUnreadable
+        expr: |
+          tidemark_wal_read_errors_total > 0 unless (
+            last_over_time(tidemark_wal_read_errors_total[1h] offset 1h) == tidemark_wal_read_errors_total
+            unless (resets(tidemark_wal_written_bytes_total[1h]) > 0 or changes(tidemark_wal_read_errors_total[1h]) > 0)
+          )
+        labels: {severity: warning}
+        annotations:
+          summary: The disk has failed a read of log {{ $labels.log }} on {{ $labels.instance }}.
+          description: >-
+            The log's Logger and Stats.ReadErr name the file, and so does walctl verify. Keep your backups, and check the disk.
+            If the error lasts, stop the program and run walctl repair. With a copy of the log, run walctl repair -from.
+          runbook_url: https://github.com/tidemark/tidemark/blob/main/docs/library/operating.md#bad-sectors
+
       # Not increase(): both may happen before the first scrape.
       - alert: TidemarkSetLostData
         expr: tidemark_wal_set_damaged_records_total + tidemark_wal_set_lost_changes > 0
@@ -67,7 +83,10 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Set {{ $labels.log }} on {{ $labels.instance }} cannot give back space.
-          description: The disk will fill up. The set's Logger and Stats.ReclaimErr have the cause.
+          description: >-
+            The disk will fill up. The set's Logger and Stats.ReclaimErr have the cause. After a read error they name the file
+            and the streams. Truncate or delete these streams, or stop the program and run walctl repair. If a key is missing, add it.
+          runbook_url: https://github.com/tidemark/tidemark/blob/main/docs/library/operating.md#bad-sectors
 
       - alert: TidemarkLogClosed
         expr: tidemark_wal_state{state="closed"} == 1
@@ -172,6 +191,21 @@ groups:
           description: >-
             The queue keeps all later items, and may fill up. The consumer's receiver is down, or one item fails each time.
             If the consumer no longer runs, stop the program and run walctl drop -consumer.
+
+      # The second part finds a consumer that does not run, and a sector that takes too long to fail for a scrape.
+      - alert: TidemarkQueueUnreadable
+        expr: |
+          sgn(max without (consumer) (tidemark_wal_consumer_unreadable_items) > 0)
+          or tidemark_wal_queue_stats_failing == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Queue {{ $labels.log }} on {{ $labels.instance }} cannot read some items.
+          description: >-
+            The queue keeps them and all later items, and may fill up. The queue's Logger and ConsumerStats.ReadErr name the file.
+            If a key is missing, add it. For a bad sector, stop the program and run walctl repair, with -from if you have a copy.
+            Or let the program give the items up: pass ReadError.IDs to Ack.
+          runbook_url: https://github.com/tidemark/tidemark/blob/main/docs/library/queue.md#a-bad-sector-or-a-missing-key
 
       # These counters survive a restart, so only a rise is news. The alert ends after an hour.
       - alert: TidemarkQueueLostItems

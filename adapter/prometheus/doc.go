@@ -9,12 +9,13 @@
 //
 // # Metrics
 //
-// Each series has the label "log", with the name from [Collector.Add]. A log has 43 series.
+// Each series has the label "log", with the name from [Collector.Add]. A log has 44 series.
 // Counters and histograms start at 0 when the log is opened.
 //
 //	tidemark_wal_state                      1 for the current state, 0 for the other four
 //	tidemark_wal_no_space_total             times that appends found no space
 //	tidemark_wal_scrub_damaged_files_total  damaged or missing files; needs wal.Options.ScrubRate
+//	tidemark_wal_read_errors_total          reads that the disk has failed; a bad sector counts at each try
 //	tidemark_wal_recovery_ambiguous         1 if Open found an end that may be damage, otherwise 0
 //	tidemark_wal_written_records_total      records written
 //	tidemark_wal_written_bytes_total        bytes written, with frame headers and padding
@@ -74,12 +75,13 @@
 // Each consumer has these until it is deleted, with its name as the label "consumer":
 //
 //	tidemark_wal_consumer_lag_items            items that it has not acknowledged
-//	tidemark_wal_consumer_pending_items        of those, the ones that it has got
+//	tidemark_wal_consumer_pending_items        of those, the ones that it has got, or cannot read
 //	tidemark_wal_consumer_delayed_items        of those, the ones whose delay after a Nack has not ended
+//	tidemark_wal_consumer_unreadable_items     pending items that have a bad sector, or lack their key
 //	tidemark_wal_consumer_backlog_bytes        bytes from its oldest item to the end of the log
 //	tidemark_wal_consumer_oldest_age_seconds   age of that item, or 0
 //	tidemark_wal_consumer_dropped_items_total  items that a limit or DropBefore has taken from it
-//	tidemark_wal_consumer_damaged_items_total  items that it could not read
+//	tidemark_wal_consumer_damaged_items_total  items that it could not read, and has given up
 //
 // The counts of dropped and damaged items survive a restart. An age or a size that cannot be read has no series.
 //

@@ -25,6 +25,8 @@ var metrics = []metric{
 		func(s *snapshot) uint64 { return s.stats.NoSpace }),
 	number(counter, "scrub_damaged_files_total", "Damaged or missing files. Each pass of the scrub counts them again.",
 		func(s *snapshot) uint64 { return s.stats.Damaged }),
+	number(counter, "read_errors_total", "Reads that the disk has failed. A bad sector counts again at each try.",
+		func(s *snapshot) uint64 { return s.stats.Unreadable }),
 	number(gauge, "recovery_ambiguous", "1 if Open found an end that is an interrupted write or damage, otherwise 0.",
 		func(s *snapshot) uint64 { return s.ambiguous }),
 

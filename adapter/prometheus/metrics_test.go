@@ -93,6 +93,19 @@ func TestLiveBytesCoverTheSegmentsOfAnEarlierRun(t *testing.T) {
 	})
 }
 
+func TestReadErrorsAreCounted(t *testing.T) {
+	d := waltest.New(512)
+	l, c := watch(t, wal.Options{FS: d.FS()})
+	lsn, err := l.Append([]byte("record"))
+	require.NoError(t, err)
+	requireValues(t, c, map[string]float64{"read_errors_total": 0})
+	d.Fail(waltest.Fault{Match: on(waltest.Read), Sticky: true})
+	_, err = l.Read(lsn, nil)
+	require.ErrorIs(t, err, wal.ErrUnreadable)
+	require.NotZero(t, l.Stats().Unreadable)
+	requireValues(t, c, map[string]float64{"read_errors_total": float64(l.Stats().Unreadable)})
+}
+
 func TestSetIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set, c := watchSet(t, wal.NewMemFS(), 100)

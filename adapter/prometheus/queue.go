@@ -108,13 +108,15 @@ var queueMetrics = []metric{
 		func(c queue.ConsumerStats) (float64, bool) { return float64(c.Pending), true }),
 	ofConsumers(gauge, "consumer_delayed_items", "Pending items whose delay after a Nack has not ended.",
 		func(c queue.ConsumerStats) (float64, bool) { return float64(c.Delayed), true }),
+	ofConsumers(gauge, "consumer_unreadable_items", "Pending items that have a bad sector, or lack their key.",
+		func(c queue.ConsumerStats) (float64, bool) { return float64(c.Unreadable), true }),
 	ofConsumers(gauge, "consumer_backlog_bytes", "Bytes from the consumer's oldest item to the end of the log.",
 		func(c queue.ConsumerStats) (float64, bool) { return bytesOf(c.Backlog, c.Lag) }),
 	ofConsumers(gauge, "consumer_oldest_age_seconds", "Age of the consumer's oldest item. 0 if there is none.",
 		func(c queue.ConsumerStats) (float64, bool) { return ageOf(c.Backlog, c.Lag) }),
 	ofConsumers(counter, "consumer_dropped_items_total", "Items that a limit or DropBefore has taken from the consumer.",
 		func(c queue.ConsumerStats) (float64, bool) { return float64(c.Dropped), true }),
-	ofConsumers(counter, "consumer_damaged_items_total", "Items that the consumer could not read.",
+	ofConsumers(counter, "consumer_damaged_items_total", "Items that the consumer could not read, and has given up.",
 		func(c queue.ConsumerStats) (float64, bool) { return float64(c.Damaged), true }),
 }
 

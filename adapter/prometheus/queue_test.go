@@ -84,12 +84,18 @@ func TestQueuesAndConsumersComeAndGo(t *testing.T) {
 func TestQueueThatCannotBeReadKeepsItsCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, d := walprom.NewCollector(), waltest.New(512)
-		watchQueue(t, c, "a", d.FS(), 9)
+		_, mail := watchQueue(t, c, "a", d.FS(), 9)
 		d.Fail(waltest.Fault{Match: on(waltest.Read), Sticky: true, Err: syscall.EIO})
 		requireValues(t, c, map[string]float64{"queue_stats_failing": 1, "consumer_lag_items" + ofMail: 9})
 		require.NotContains(t, scrape(t, c), "queue_oldest_age_seconds")
+		var unread *queue.ReadError
+		_, err := mail.Next(t.Context())
+		require.ErrorAs(t, err, &unread)
+		requireValues(t, c, map[string]float64{"consumer_unreadable_items" + ofMail: float64(len(unread.IDs))})
 		d.Heal()
-		requireValues(t, c, map[string]float64{"queue_stats_failing": 0, "queue_oldest_age_seconds": 0})
+		require.NoError(t, mail.Ack(unread.IDs...))
+		requireValues(t, c, map[string]float64{"queue_stats_failing": 0, "consumer_unreadable_items" + ofMail: 0,
+			"consumer_damaged_items_total" + ofMail: float64(len(unread.IDs))})
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -18,13 +19,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/queue"
 	"github.com/tidemark/tidemark/wal/streams"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
-// A story happens to a new log. It fires its alert and no other one, and ends with all alerts off.
+// A story happens to a new log. It fires its alerts and no other one, and ends with all alerts off.
 type story struct {
-	name, alert string
+	name, alert string // the alerts are in the order of the rules, with spaces between them
 	run         func(p *program)
 }
 
@@ -87,6 +89,7 @@ var stories = []story{
 		require.NoError(p.t, p.log.TruncateFront(p.log.LastLSN()))
 		p.restart()
 	}},
+	{"read fails before the first scrape", "TidemarkLogUnreadable", func(p *program) { failOneRead(p); p.watch(time.Hour) }},
 	{"newest record damaged", "TidemarkRecoveryAmbiguous", func(p *program) {
 		p.appendDamaged()
 		p.restart()
@@ -97,6 +100,16 @@ var stories = []story{
 	{"item waits for 70 minutes", "TidemarkConsumerLagging", func(p *program) { itemWaitsFor(p, 70*time.Minute) }},
 	{"item expires", "TidemarkQueueLostItems", itemExpires},
 	{"item is damaged", "TidemarkQueueLostItems", itemIsDamaged},
+	{"item is unreadable for a moment", "TidemarkLogUnreadable", itemIsUnreadableForAMoment},
+	{"unreadable item is given up", "TidemarkLogUnreadable TidemarkQueueUnreadable TidemarkQueueLostItems", unreadableItemIsGivenUp},
+	{"unreadable item has no consumer that runs", "TidemarkLogUnreadable TidemarkQueueUnreadable", func(p *program) {
+		c := p.queueItem(queue.Options{})
+		p.fail(waltest.Read, syscall.EIO)
+		p.watch(10 * time.Minute)
+		require.NoError(p.t, c.DropBefore(2))
+		p.disk.Heal()
+		p.watch(time.Hour)
+	}},
 
 	{"archived", "", func(p *program) { p.archive(0); busy(p); p.watch(time.Hour) }},
 	{"archived and idle", "", func(p *program) { p.archive(0); p.watch(time.Hour) }},
@@ -129,9 +142,9 @@ var stories = []story{
 // setStories happen to a new set.
 var setStories = []story{
 	{"set moves records", "", func(p *program) { p.churn(); p.watch(time.Hour) }},
-	{"set cannot read for a moment", "", func(p *program) { unreadableFor(p, 4*time.Minute) }},
-	{"set cannot read", "TidemarkReclaimFailing", func(p *program) { unreadableFor(p, 15*time.Minute) }},
-	{"sync fails in a set that cannot read", "TidemarkLogFailed", func(p *program) {
+	{"set cannot read for a moment", "TidemarkLogUnreadable", func(p *program) { unreadableFor(p, 4*time.Minute) }},
+	{"set cannot read", "TidemarkLogUnreadable TidemarkReclaimFailing", func(p *program) { unreadableFor(p, 15*time.Minute) }},
+	{"sync fails in a set that cannot read", "TidemarkLogFailed TidemarkLogUnreadable", func(p *program) {
 		p.churn()
 		p.fail(waltest.Read, syscall.EIO)
 		p.watch(4 * time.Minute)
@@ -159,6 +172,16 @@ func unreadableFor(p *program, d time.Duration) {
 	p.fail(waltest.Read, syscall.EIO)
 	p.watch(d)
 	require.NotEmpty(p.t, p.query(`tidemark_wal_set_reclaim_failing == 1`))
+	p.disk.Heal()
+	p.watch(time.Hour)
+}
+
+func failOneRead(p *program) {
+	lsn, err := p.log.Append(record)
+	require.NoError(p.t, err)
+	p.fail(waltest.Read, syscall.EIO)
+	_, err = p.log.Read(lsn, nil)
+	require.ErrorIs(p.t, err, wal.ErrUnreadable)
 	p.disk.Heal()
 }
 
@@ -212,7 +235,7 @@ func loadRules(t *testing.T) []rulefmt.Rule {
 
 func TestEachAlertHasAStoryAndIsDocumented(t *testing.T) {
 	for _, r := range loadRules(t) {
-		require.True(t, slices.ContainsFunc(slices.Concat(stories, setStories), func(s story) bool { return s.alert == r.Alert }), r.Alert)
+		require.True(t, slices.ContainsFunc(slices.Concat(stories, setStories), func(s story) bool { return strings.Contains(s.alert, r.Alert) }), r.Alert)
 		require.Contains(t, []string{"critical", "warning", "info"}, r.Labels["severity"], r.Alert)
 		require.NotEmpty(t, r.Annotations["description"], r.Alert)
 		require.NotEmpty(t, r.Annotations["summary"], r.Alert)
@@ -267,6 +290,13 @@ func TestAlertFiresWhileItsFaultLastsOrReturns(t *testing.T) {
 			require.NoError(p.t, a.Close(p.t.Context()))
 			gap(p)
 		},
+		"TidemarkLogUnreadable": func(p *program) { // each of two runs has as many errors
+			failOneRead(p)
+			_, _ = p.log.Append(make([]byte, 10<<10))
+			p.watch(3 * time.Hour)
+			p.restart()
+			failOneRead(p)
+		},
 		"TidemarkRecoveryAmbiguous": func(p *program) {
 			for range 2 {
 				_, _ = p.log.Append(record)
@@ -296,7 +326,7 @@ func (m *monitor) fired(rules []rulefmt.Rule) (names string) {
 			if len(points) == 0 {
 				continue
 			}
-			names += r.Alert
+			names = strings.TrimSpace(names + " " + r.Alert)
 			last := time.UnixMilli(points[len(points)-1].T)
 			require.Greater(m.t, time.Since(last), m.every, "%s still fires", r.Alert)
 

@@ -3,12 +3,14 @@ package check
 import (
 	"bytes"
 	"log/slog"
+	"syscall"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/queue"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 // queueItem replaces the program's log with a queue that has one item, and returns its consumer.
@@ -47,5 +49,33 @@ func itemIsDamaged(p *program) {
 	p.damage(path, int64(bytes.Index(data, record)))
 	_, _, err = c.TryNext()
 	require.NoError(p.t, err)
+	p.watch(time.Hour)
+}
+
+// failNext lets the read of the item fail. The disk then heals, so only the consumer's own state can fire an alert.
+func (p *program) failNext(c *queue.Consumer) (unread *queue.ReadError) {
+	p.watch(5 * time.Minute)
+	p.fail(waltest.Read, syscall.EIO)
+	_, _, err := c.TryNext()
+	require.ErrorAs(p.t, err, &unread)
+	p.disk.Heal()
+	return unread
+}
+
+func itemIsUnreadableForAMoment(p *program) {
+	c := p.queueItem(queue.Options{})
+	p.failNext(c)
+	p.watch(3 * time.Minute)
+	item, err := c.Next(p.t.Context())
+	require.NoError(p.t, err)
+	require.NoError(p.t, c.Ack(item.ID))
+	p.watch(time.Hour)
+}
+
+func unreadableItemIsGivenUp(p *program) {
+	c := p.queueItem(queue.Options{})
+	unread := p.failNext(c)
+	p.watch(10 * time.Minute)
+	require.NoError(p.t, c.Ack(unread.IDs...))
 	p.watch(time.Hour)
 }
