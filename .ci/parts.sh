@@ -44,7 +44,7 @@ part nobody 'go test ./... with Go 1.27, as the user nobody, on a tmpfs, with a 
 part wine 'the log and walctl for Windows' 'bash .ci/wine ./wal/... ./segment ./index ./recovery ./internal/... ./cmd/... -timeout 30m' "$log cmd .ci/wine"
 part processors 'the format and recovery on arm64, 386 and s390x, which continue the logs of each other' on_other_processors 'index segment recovery fuzz :!fuzz/mutants' "$log cmd"
 part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter .ci/seaweedfs' "$log cmd service"
-part collector "the OpenTelemetry collector's own tests on adapter/otel, and 20 kills of a real collector" with_collector 'adapter/otel bench/engines/otel bench/engines/go.mod' "$log adapter/compress"
+part collector "the OpenTelemetry collector's own tests on adapter/otel, and a real collector with 20 kills and with unreadable items" with_collector 'adapter/otel bench/engines/otel bench/engines/internal/baddisk bench/engines/go.mod' "$log adapter/compress"
 part service 'the server at scale ci, with Chromium and real write errors' service_at_ci 'service docs/cluster' "$below_service"
 part simulation 'the cluster with 1,000 seeds, and 3,000 with transactions' simulations service/cluster "$below_service service"
 part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"

@@ -102,10 +102,10 @@ func readableItems(t *testing.T, d *waltest.Disk) (ids []int, endUnknown bool) {
 	return ids, log.Recovery().EndUnknown
 }
 
-// A full disk drops segments without a record of the deletions. So the stored index begins before the log.
-func TestDamageAtTheFrontOfAFullDiskIsCounted(t *testing.T) {
-	const n = 100
-	sound := backlog(t, n)
+// afterAFullDisk returns a disk whose stored index begins before the log, and the items in that log. A full disk drops
+// segments without a record of the deletions.
+func afterAFullDisk(t *testing.T) (d *waltest.Disk, stored []int) {
+	sound := backlog(t, 100)
 	e := start(t, sound, 0)
 	e.tick()
 	require.NoError(t, e.Close())
@@ -114,10 +114,15 @@ func TestDamageAtTheFrontOfAFullDiskIsCounted(t *testing.T) {
 	e.send(40)
 	e.tick()
 
-	d := afterPowerLoss(sound)
+	d = afterPowerLoss(sound)
 	d.SetLimit(1 << 30)
-	stored, _ := readableItems(t, afterPowerLoss(d))
+	stored, _ = readableItems(t, afterPowerLoss(d))
 	require.Greater(t, stored[0], 3)
+	return d, stored
+}
+
+func TestDamageAtTheFrontOfAFullDiskIsCounted(t *testing.T) {
+	d, stored := afterAFullDisk(t)
 	for _, path := range segmentPaths(t, d) {
 		data, err := d.ReadFile(path)
 		require.NoError(t, err)
@@ -126,7 +131,7 @@ func TestDamageAtTheFrontOfAFullDiskIsCounted(t *testing.T) {
 			replaceFile(t, d, path, data)
 		}
 	}
-	e = start(t, d, 0)
+	e := start(t, d, 0)
 	require.ElementsMatch(t, stored[1:], e.drain())
 	require.Positive(t, e.counters.Damaged.Load())
 }

@@ -1,6 +1,8 @@
 package client
 
 import (
+	"bytes"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -8,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/adapter/otel/internal/store"
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -109,4 +112,133 @@ func TestStraysSurviveAKillAndAnItemInFlight(t *testing.T) {
 			})
 		}
 	})
+}
+
+// spoilPage makes each read of a page fail, until Heal.
+func spoilPage(d *waltest.Disk, path string, off int64) {
+	d.Fail(waltest.Fault{Sticky: true, Match: func(c waltest.Call) bool {
+		return c.Op == waltest.Read && c.Name == path && c.Off < off+4096 && off < c.Off+c.Size
+	}})
+}
+
+// With segments of 48 KiB, each second item follows a snapshot. With 8 MiB, each start replays the whole log.
+func TestBadSectorStopsNoOtherItem(t *testing.T) {
+	const sent, n = 20, 100
+	for _, segmentSize := range []int64{48 << 10, 8 << 20} {
+		sound := waltest.New(512)
+		for _, work := range []func(*exporter){putAll(t, 0, n/2), func(e *exporter) {
+			e.send(sent)
+			e.take()
+			e.take()
+			e.take()
+			putAll(t, n/2, n)(e)
+		}} {
+			e, err := startWith(store.Options{FS: sound.FS(), SegmentSize: segmentSize})
+			require.NoError(t, err)
+			e.tick()
+			work(e)
+			require.NoError(t, e.Close())
+		}
+		for _, path := range segmentPaths(t, sound) {
+			data, err := sound.ReadFile(path)
+			require.NoError(t, err)
+			for off := 0; off < len(bytes.TrimRight(data, "\x00")); off += scale.Pick(t, 20480, 4096, 4096, 4096) {
+				t.Run(fmt.Sprint(segmentSize, "/", path, "/", off), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
+						d := afterPowerLoss(sound)
+						spoilPage(d, path, int64(off))
+						near := data[max(off-1200, 0):min(off+4096+1200, len(data))]
+						checkBadSector(t, d, ids(sent, n), path, func(id int) bool { return bytes.Contains(near, payload(id)) })
+					})
+				})
+			}
+		}
+	}
+}
+
+func TestBadSectorAtTheFrontOfAFullDiskGivesUpNoItem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, stored := afterAFullDisk(t)
+		path, _ := placeOf(t, d, payload(stored[0]))
+		spoilPage(d, path, 0)
+		checkBadSector(t, d, stored, path, func(id int) bool { return slices.Contains(stored[:4], id) })
+	})
+}
+
+func TestBadSectorGivesUpNoNamedValue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := waltest.New(512)
+		set := func(key string, value []byte) store.Op { return store.Op{Verb: store.Set, Key: key, Value: value} }
+		run := func(batches ...store.Op) (values [][]byte) {
+			c, err := Open("store", store.Options{FS: d.FS(), SegmentSize: 1 << 20, SyncAll: true}, func(error) {})
+			require.NoError(t, err)
+			defer c.Close()
+			for _, op := range batches {
+				ops := []store.Op{op}
+				require.NoError(t, c.Batch(ops))
+				values = append(values, ops[0].Value)
+			}
+			return values
+		}
+		padding := set("padding", make([]byte, 4000))
+		run(set("kept", payload(0)), padding, set("kept", payload(1)), set("deleted", payload(2)), padding, padding)
+		path, off := placeOf(t, d, payload(1))
+		spoilPage(d, path, off/4096*4096)
+
+		require.Equal(t, [][]byte{payload(0), nil}, run(store.Op{Key: "kept"}, store.Op{Key: "deleted"}))
+		run(store.Op{Verb: store.Delete, Key: "deleted"})
+		run(slices.Repeat([]store.Op{set("padding", make([]byte, 1<<19))}, 8)...)
+		d.Heal()
+		require.Equal(t, [][]byte{payload(1), nil}, run(store.Op{Key: "kept"}, store.Op{Key: "deleted"}), "once the disk reads again")
+	})
+}
+
+func placeOf(t *testing.T, d *waltest.Disk, value []byte) (path string, off int64) {
+	for _, path := range segmentPaths(t, d) {
+		data, err := d.ReadFile(path)
+		require.NoError(t, err)
+		if at := bytes.Index(data, value); at >= 0 {
+			return path, int64(at)
+		}
+	}
+	panic("no segment has the value")
+}
+
+// checkBadSector expects each unsent item that the sector does not touch, and the others once the disk reads again.
+func checkBadSector(t *testing.T, d *waltest.Disk, unsent []int, path string, touched func(id int) bool) {
+	const fresh = 1000
+	e, err := startExporter(d, 0)
+	if err != nil {
+		require.ErrorContains(t, err, "walctl repair store")
+		require.True(t, touched(unsent[len(unsent)-1]), "a refusal, although the sector is not at the end: %v", err)
+		return
+	}
+	e.tick()
+	e.requeue()
+	putAll(t, fresh, fresh+50)(e)
+	got := e.drain()
+	require.NoError(t, e.Close())
+	require.Subset(t, got, append(slices.DeleteFunc(slices.Clone(unsent), touched), ids(fresh, fresh+50)...), "the other items")
+	waiting := slices.DeleteFunc(slices.Clone(unsent), func(id int) bool { return slices.Contains(got, id) })
+
+	for id := 2 * fresh; id < 2*fresh+2; id++ {
+		e = start(t, d, 0)
+		e.tick()
+		require.Zero(t, e.queued(), "the keys to walk after a restart")
+		require.NoError(t, e.put(id))
+		require.Equal(t, []int{id}, e.drain())
+		if len(waiting) > 0 || len(segmentPaths(t, d)) > 4 {
+			require.ErrorContains(t, e.problems()[0], "walctl repair store")
+			require.Equal(t, path, e.counters.Unreadable()[0].File)
+		}
+		require.Zero(t, e.counters.Damaged.Load())
+		require.NoError(t, e.Close())
+	}
+
+	d.Heal()
+	e = start(t, d, 0)
+	require.ElementsMatch(t, waiting, e.drain(), "the items of the sector")
+	require.NoError(t, e.Close())
+	require.Empty(t, e.problems())
+	require.LessOrEqual(t, len(segmentPaths(t, d)), 3, "the files")
 }

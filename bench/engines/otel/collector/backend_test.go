@@ -1,10 +1,11 @@
 package collector
 
 import (
-	"bytes"
 	"io"
 	"net/http"
 	"regexp"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,8 +14,8 @@ import (
 // A backend receives what the collector exports, and compares it with what the collector has acknowledged.
 // While it is down, it cuts each connection. While it is up, it is slow.
 type backend struct {
-	up         atomic.Bool
-	hasMetrics atomic.Bool // of the extension
+	up      atomic.Bool
+	metrics atomic.Pointer[string] // the collector's last export of them
 
 	mu           sync.Mutex
 	acknowledged map[string]bool
@@ -33,7 +34,7 @@ var labels = regexp.MustCompile(`label-\d{9}`)
 func (b *backend) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if r.URL.Path == "/v1/metrics" {
-		b.hasMetrics.CompareAndSwap(false, bytes.Contains(body, []byte("tidemark/adapter/otel")))
+		b.metrics.Store(new(string(body)))
 		return
 	}
 	if err != nil || !b.up.Load() {
@@ -44,6 +45,11 @@ func (b *backend) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 		b.arrive(string(body))
 	case <-r.Context().Done(): // the collector is dead, and must send this again
 	}
+}
+
+func (b *backend) metricsHave(texts ...string) bool {
+	metrics := b.metrics.Load()
+	return metrics != nil && !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(*metrics, text) })
 }
 
 func (b *backend) arrive(text string) {

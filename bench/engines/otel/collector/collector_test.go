@@ -84,8 +84,17 @@ func TestTheCollectorExportsTheMetricsOfTheExtension(t *testing.T) {
 	r := newRig(t)
 	r.start()
 	r.sendUntil(10)
-	r.await("the metrics", r.hasMetrics.Load)
+	r.await("the metrics", func() bool { return r.metricsHave("tidemark/adapter/otel") })
 	r.stop()
+}
+
+func TestAnUnsetVariableTurnsOffNoSetting(t *testing.T) {
+	for amendment, want := range map[string]string{"unset_key_file": "encryption has no key_file", "unset_max_size": "max_size is empty"} {
+		r := newRig(t)
+		r.start(amendment)
+		r.awaitOutput(want)
+		require.Error(t, r.process.Wait())
+	}
 }
 
 func TestTheMoveFromFileStorageKeepsTheBacklogAndTheCheckpoints(t *testing.T) {

@@ -29,6 +29,7 @@ type rig struct {
 	backend
 	t         *testing.T
 	dir, url  string
+	logFile   string
 	lastLabel atomic.Int64
 
 	process *exec.Cmd
@@ -40,6 +41,7 @@ func newRig(t *testing.T) *rig {
 		t.Skip("run.sh runs this test")
 	}
 	r := &rig{t: t, dir: t.TempDir(), backend: backend{acknowledged: map[string]bool{}, arrived: map[string]bool{}}}
+	r.logFile = filepath.Join(t.TempDir(), "output")
 	server := httptest.NewServer(&r.backend)
 	r.url = server.URL
 	t.Cleanup(server.Close)
@@ -59,7 +61,7 @@ func (r *rig) start(amendments ...string) {
 	for _, name := range amendments {
 		args = append(args, "--config", "testdata/"+name+".yaml")
 	}
-	output, err := os.Create(filepath.Join(r.dir, "output"))
+	output, err := os.Create(r.logFile)
 	require.NoError(r.t, err)
 	defer output.Close()
 	r.process = exec.CommandContext(r.t.Context(), *program, args...)
@@ -82,7 +84,7 @@ func (r *rig) stop() {
 }
 
 func (r *rig) output() string {
-	text, err := os.ReadFile(filepath.Join(r.dir, "output"))
+	text, err := os.ReadFile(r.logFile)
 	require.NoError(r.t, err)
 	return string(text)
 }
@@ -115,21 +117,15 @@ func (r *rig) drain() {
 // sendUntil returns once total spans are acknowledged. The last requests are then still under way.
 // No span is sent twice, so each repeat is the collector's.
 func (r *rig) sendUntil(total int) {
-	address := r.awaitOutput(`Starting HTTP server.*"(127\.0\.0\.1:\d+)"`)[1]
+	address := r.address()
 	ctx, cancel := context.WithCancel(r.t.Context())
 	defer cancel()
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 8}}
 	for range 8 {
 		r.senders.Go(func() {
 			for ctx.Err() == nil {
-				request := r.tenSpans()
-				answer, err := client.Post("http://"+address+"/v1/traces", "application/json", strings.NewReader(request))
-				if err != nil {
+				if r.send(client, address) == 0 {
 					return
-				}
-				answer.Body.Close()
-				if answer.StatusCode == http.StatusOK {
-					r.expect(request)
 				}
 			}
 		})
@@ -137,10 +133,28 @@ func (r *rig) sendUntil(total int) {
 	r.await("acknowledgements", func() bool { return r.count().acknowledged >= total })
 }
 
-// tenSpans returns a request of about 10 KiB, so that 100,000 spans fill several segments.
-func (r *rig) tenSpans() string {
+func (r *rig) address() string { return r.awaitOutput(`Starting HTTP server.*"(127\.0\.0\.1:\d+)"`)[1] }
+
+// send makes one request, and returns the status of the answer, or 0 if there is none.
+func (r *rig) send(client *http.Client, address string) int {
+	request := r.newRequest()
+	answer, err := client.Post("http://"+address+"/v1/traces", "application/json", strings.NewReader(request))
+	if err != nil {
+		return 0
+	}
+	answer.Body.Close()
+	if answer.StatusCode == http.StatusOK {
+		r.expect(request)
+	}
+	return answer.StatusCode
+}
+
+const spansPerItem = 10
+
+// newRequest returns a request of about 10 KiB, so that 100,000 spans fill several segments.
+func (r *rig) newRequest() string {
 	var spans []string
-	for range 10 {
+	for range spansPerItem {
 		spans = append(spans, fmt.Sprintf(`{"name":"%-1000s"}`, r.newLabel()))
 	}
 	return `{"resourceSpans":[{"scopeSpans":[{"spans":[` + strings.Join(spans, ",") + `]}]}]}`

@@ -1,0 +1,4 @@
+extensions:
+  tidemark_storage:
+    encryption:
+      key_file: ${env:DIR}/keys

@@ -1,0 +1,4 @@
+exporters:
+  otlp_http:
+    sending_queue:
+      num_consumers: 1

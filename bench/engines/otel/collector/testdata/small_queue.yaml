@@ -1,0 +1,4 @@
+exporters:
+  otlp_http:
+    sending_queue:
+      queue_size: 100

@@ -1,0 +1,3 @@
+extensions:
+  tidemark_storage:
+    max_size: ${env:UNSET}
