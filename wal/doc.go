@@ -49,7 +49,7 @@
 // appends are durable. None of this holds if the disk acknowledges a sync that it did not do.
 //
 // Under SyncInterval and SyncNone the log syncs in the background, and appends go on
-// meanwhile. They also go on during a Sync, a Wait, a Rotate and a TruncateFront. They wait
+// meanwhile. They also go on during a Sync, a Wait, a Rotate, a TruncateFront and a Reclaim. They wait
 // for a TruncateBack and a Reset, which sync first.
 //
 // A sync starts when a call waits for it and when a segment is full. Except under SyncNone, a sync
@@ -96,6 +96,7 @@
 // durable, for example with Replace of package files. Then it calls TruncateFront(applied+1). It
 // need not wait for the log. Only one goroutine at a time may do these three steps. Otherwise an
 // older copy could replace a newer one, after the log has dropped the records between them.
+// TruncateFront frees whole segments, except for the newest. [Log.Reclaim] gives back the rest.
 //
 // At the next start the engine first loads the copy, and syncs the copy's directory, since the last
 // process may have died before it did so. Then it opens the log with these [Options], and replays
@@ -236,7 +237,7 @@
 //	append.go    Append, AppendAsync, Pending, Sync, Rotate
 //	batch.go     Batch
 //	codec.go     Codec; internal/codec at the root of the module does the work
-//	truncate.go  TruncateFront, TruncateBack, Reset, Hold
+//	truncate.go  TruncateFront, Reclaim, TruncateBack, Reset, Hold
 //	holds.go     tells other processes which holds keep old records
 //	open.go      Open; recovered.go logs what Open recovered
 //	door.go      refuses a set, a journal, a machine, a queue, and a log without its journal

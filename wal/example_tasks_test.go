@@ -390,6 +390,28 @@ func ExampleOptions_keepFree() {
 	// true
 }
 
+// After the last record is dropped, Reclaim frees the newest segment too.
+func ExampleLog_Reclaim() {
+	disk := waltest.New(512) // a simulated disk
+	l, err := wal.Open("log", &wal.Options{FS: disk.FS()})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer l.Close()
+	if _, err := l.Append(make([]byte, 4<<20)); err != nil {
+		log.Fatal(err)
+	}
+	if err := l.TruncateFront(l.LastLSN() + 1); err != nil {
+		log.Fatal(err)
+	}
+	if err := l.Reclaim(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(disk.Used() < 1<<20)
+	// Output:
+	// true
+}
+
 // These options suit thousands of quiet logs on one disk. Each begins with a small file that grows in place.
 func ExampleOptions_smallLogs() {
 	opts := &wal.Options{FirstSegmentSize: 8 << 10, GrowTo: 1 << 20, NoZeros: true, KeepFree: 1 << 30}

@@ -2,13 +2,17 @@ package wal
 
 import (
 	"context"
+	"errors"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
+	"github.com/tidemark/tidemark/segment"
 )
 
 // eachRun calls f with a log of 3 MB and a meta: as it was written, after Close and Open, and after a kill.
@@ -103,6 +107,105 @@ func TestReclaimWorksBelowKeepFree(t *testing.T) {
 		l.reclaim()
 		l.takesAtMost(emptied)
 		l.append("fits again")
+	})
+}
+
+func TestReclaimFreesADiskThatTheLogHasFilled(t *testing.T) {
+	eachRun(t, Options{}, func(t *testing.T, l *testLog) {
+		l.spaceLeft(1 << 20)
+		for size := 64 << 10; size > 0; size /= 4 {
+			for l.tries(size) && l.Sync() == nil {
+			}
+		}
+		l.spaceLeft(0)
+		l.truncateFront(l.LastLSN() + 1)
+		l.reclaim()
+		l.takesAtMost(emptied)
+	})
+}
+
+func TestReclaimOfTheOnlySegmentNeeds8KiB(t *testing.T) {
+	l := open(t, Options{FS: memfs.NewMem()}).append(strings.Repeat("r", 1<<20)).reopen()
+	l.spaceLeft(0)
+	l.truncateFront(2)
+	require.ErrorIs(t, l.Reclaim(t.Context()), ErrNoSpace)
+	l.spaceLeft(8 << 10)
+	l.reclaim()
+	l.takesAtMost(emptied)
+}
+
+func TestReclaimTakesTheReadySegmentIfNoOtherFits(t *testing.T) {
+	bubble(t, Options{FS: memfs.NewMem(), FirstSegmentSize: 8 << 10}, func(t *testing.T, l *testLog) {
+		l.append(strings.Repeat("r", 30<<10))
+		l.settle()
+		require.Greater(t, len(content(t, l.fs, segment2)), 32<<10)
+		l.memory().SetLimit(1) // another program takes all space that is freed
+		l.truncateFront(2)
+		l.reclaim()
+		require.Len(t, l.Segments(), 1)
+		require.NotEqual(t, segment1, l.Segments()[0].Path)
+	})
+}
+
+func TestReclaimDropsEachBadSector(t *testing.T) {
+	closed := open(t, Options{FS: memfs.NewMem(), SegmentSize: 16 << 10})
+	closed.setMeta("meta")
+	for range 20 {
+		closed.append(strings.Repeat("r", 2000))
+	}
+	closed.close()
+	opened := 0
+	for name, data := range closed.files() {
+		for page := int64(0); page < int64(len(data)) && strings.HasSuffix(name, segment.Ext); page += 4096 {
+			mem := closed.memory().Clone()
+			l, err := Open("log", &Options{FS: intercept(mem, func(c vfs.Call) error {
+				if c.Op == vfs.ReadAt && strings.HasSuffix(c.Name, name) && c.Off < page+4096 && page < c.Off+c.Size {
+					return syscall.EIO
+				}
+				return nil
+			})})
+			if errors.Is(err, ErrUnreadable) {
+				continue
+			}
+			opened++
+			require.NoError(t, err)
+			require.NoError(t, errors.Join(l.TruncateFront(21), l.Reclaim(t.Context()), l.Close()), "%s at %d", name, page)
+			require.NotContains(t, files(t, mem, "log"), name, "at %d", page)
+			require.Equal(t, "meta", string(closed.on(mem).is(21, 20).Meta()))
+		}
+	}
+	require.Greater(t, opened, 10)
+}
+
+// A program may find after Open that it has the wrong keys.
+func TestReclaimMakesNoNewKeyNeeded(t *testing.T) {
+	l := open(t, Options{Codec: encrypting(t, 1)}).fill(3)
+	l.setMeta("meta")
+	l = l.with(encrypting(t, 1, 2))
+	l.truncateFront(4)
+	l.reclaim()
+	require.NotEqual(t, segment1, l.Segments()[0].Path)
+	require.Equal(t, "meta", string(l.with(encrypting(t, 1)).Meta()))
+}
+
+func TestReclaimDoesNotWaitForACheckpoint(t *testing.T) {
+	l := open(t, Options{FS: memfs.NewMem()}).append("one")
+	end := l.tail.Supply().Keep()
+	defer end()
+	l.truncateFront(2)
+	l.reclaim()
+	require.Contains(t, list(t, l.fs, "log"), segment.Name(1))
+}
+
+func TestContextEndsTheWaitOfReclaim(t *testing.T) {
+	bubble(t, Options{FS: slow(memfs.NewMem(), on(vfs.Remove), time.Hour), Sync: SyncNone}, func(t *testing.T, l *testLog) {
+		require.NoError(t, l.append("one").Sync())
+		l.truncateFront(2)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		require.ErrorIs(t, l.Reclaim(ctx), context.DeadlineExceeded)
+		pass(2 * time.Hour)
+		require.NotContains(t, list(t, l.fs, "log"), segment.Name(1))
 	})
 }
 

@@ -15,9 +15,9 @@ func (l *Line) Sweep() error { return l.leadAndSync((*tail.Tail).Sweep) }
 // Reclaim sweeps, and replaces a newest segment without live records by a small one. Then it begins to delete the unused
 // files: see [Line.AwaitRemovals]. The records before needed count as not live, but stay. No error loses a record.
 func (l *Line) Reclaim(needed LSN) error {
-	replaced, err := true, l.Sweep()                               // first, since a new segment may need that space
-	for round := 0; round < 2 && replaced && err == nil; round++ { // see Tail.ReplaceNewest
-		replaced, err = l.replaceNewest(needed)
+	err := l.Sweep() // first, since a new segment may need that space
+	if err == nil {
+		err = l.replaceNewest(needed)
 	}
 	return cmp.Or(err, l.lead(func(t *tail.Tail) error {
 		t.Supply().DeleteUnused()
@@ -26,15 +26,16 @@ func (l *Line) Reclaim(needed LSN) error {
 }
 
 // replaceNewest sweeps only once the new segment is durable.
-func (l *Line) replaceNewest(needed LSN) (replaced bool, err error) {
-	err = l.leadAndSync(func(t *tail.Tail, _ *tail.Request) (err error) {
+func (l *Line) replaceNewest(needed LSN) error {
+	replaced := false
+	err := l.leadAndSync(func(t *tail.Tail, _ *tail.Request) (err error) {
 		replaced, err = t.ReplaceNewest(needed)
 		return err
 	})
 	if err != nil || !replaced {
-		return false, err
+		return err
 	}
-	return true, l.Sweep()
+	return l.Sweep()
 }
 
 // IsLarge reports whether Reclaim replaces a newest segment without records that has room for size bytes.

@@ -4,9 +4,6 @@ package tail
 
 // ReplaceNewest begins a small segment if the newest one wastes space, and has no live record from needed on. It
 // reports whether it did. A [Tail.Sweep] then drops the old one. The errors are those of [Tail.Rotate].
-//
-// A full disk may have no space for a new file. There ReplaceNewest takes the segment that is ready, even if that is large.
-// The next call replaces it, with the space that the sweep has freed.
 func (t *Tail) ReplaceNewest(needed LSN) (replaced bool, err error) {
 	if !t.newestIsWaste(max(needed, t.first())) {
 		return false, nil
