@@ -44,6 +44,16 @@ func TestSpaceComesBackByItself(t *testing.T) {
 	})
 }
 
+func TestShortRunsLeaveFewSegments(t *testing.T) {
+	w := newWorld(t, wal.Options{SegmentSize: 64 << 20})
+	for range 80 {
+		w.add("a", "live")
+		w = w.reopen()
+	}
+	require.LessOrEqual(t, w.Log().Stats().Segments, smallSegments+5)
+	require.EqualValues(t, 80, w.add("a").LastLSN())
+}
+
 func TestStreamsThatAreTrimmedEvenlyAreNotMoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, wal.Options{SegmentSize: 32 * kib})

@@ -38,6 +38,9 @@ func (s *Store) truncate(segments []wal.SegmentInfo, front wal.LSN) error {
 	return nil
 }
 
+// smallSegments is the number of small segments that count as a full one. Each short run leaves one, which makes each start slower.
+const smallSegments = 100
+
 // chooseFronts returns the first LSNs of two segments. Nothing is live before dead. The live values before worthwhile
 // are worth copying: that frees twice the cost of the copy, and at least one more segment.
 func (s *Store) chooseFronts(segments []wal.SegmentInfo) (dead, worthwhile wal.LSN) {
@@ -59,8 +62,10 @@ func (s *Store) chooseFronts(segments []wal.SegmentInfo) (dead, worthwhile wal.L
 
 	var cost, freed int64
 	best := s.opts.SegmentSize
-	if s.err != nil { // a small disk may have no room for that much
+	least := s.opts.SegmentSize / smallSegments
+	if s.err != nil { // a small disk may have no room for that much, and only bytes count there
 		best /= 64
+		least = 0
 	}
 	for i := 1; i < len(segments); i++ {
 		cost += costBefore[i]
@@ -68,7 +73,7 @@ func (s *Store) chooseFronts(segments []wal.SegmentInfo) (dead, worthwhile wal.L
 			dead = segments[i].First
 			continue
 		}
-		freed += segments[i-1].Size
+		freed += max(segments[i-1].Size, least)
 		if gain := freed - 2*cost; gain > best {
 			best = gain
 			worthwhile = segments[i].First

@@ -243,6 +243,17 @@ func TestShortRunsFreeADrainedBacklog(t *testing.T) {
 	require.Less(t, reopen(t, s).log.Stats().Segments, 10)
 }
 
+func TestOldValueKeepsFewSegmentsOfShortRuns(t *testing.T) {
+	s := open(t, Options{FS: wal.NewMemFS()})
+	do(t, s, Op{Set, "old", []byte("value")})
+	for n := range 130 {
+		do(t, s, Op{Set, "new", value(n, 8)})
+		s = reopen(t, s)
+	}
+	require.LessOrEqual(t, s.log.Stats().Segments, smallSegments+5)
+	require.Equal(t, "value", string(get(t, s, "old")))
+}
+
 func TestPendingValueIsACopy(t *testing.T) {
 	s := open(t, Options{FS: wal.NewMemFS()})
 	buffer := []byte("value")
