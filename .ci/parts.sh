@@ -36,6 +36,7 @@ part log 'the log and walctl at scale ci, with Chromium and real write errors' l
 part crashes 'crashes, damage and kills at scale ci' crashes_at_ci "$root"
 part model 'the log against its model, and linearizable histories' 'go test -C fuzz/model . -scale ci -timeout 30m' fuzz/model "$log fuzz/oracle"
 part operator "each remedy that walctl prints, after each damage to each kind of log" 'go test -C bench/engines ./operator -scale ci -v -timeout 30m' 'bench/engines/operator bench/engines/go.mod' "$log cmd adapter fuzz/refdecoder"
+part old-age '2,000 short runs of each kind of log, on ext4, XFS and btrfs' old_age 'bench/engines/oldage bench/engines/go.mod' "$log adapter"
 part machines '20,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine' 'cmd fuzz/combined fuzz/oracle' "$log"
 part queues '20,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue' 'cmd fuzz/combined fuzz/oracle' "$log"
 part codecs 'the crash tests with five codecs' with_codecs 'fuzz :!fuzz/mutants adapter/compress' "$log"
@@ -192,6 +193,28 @@ on_real_systems() {
 	go run ./fuzz/histories -for 30s
 }
 
+old_age() {
+	local system
+	need_xfs
+	need mkfs.btrfs btrfs-progs
+	go test -C bench/engines -c -o "$work/oldage" ./oldage
+	for system in ext4 xfs btrfs; do
+		step "$system"
+		on_new "$system" "$work/oldage" -scale ci -test.v -test.parallel 4 -test.timeout 15m
+	done
+}
+
+# on_new SYSTEM COMMAND... runs a command with TMPDIR on a new file system. Its image lies in memory, so that syncs are quick.
+on_new() (
+	dir=$(TMPDIR=/dev/shm mktemp -d)
+	trap 'umount -l "$dir/disk"; rm -r "$dir"' EXIT
+	mkdir "$dir/disk"
+	truncate -s 512M "$dir/image"
+	"mkfs.$1" -q "$dir/image"
+	mount -o loop "$dir/image" "$dir/disk"
+	TMPDIR=$dir/disk "${@:2}"
+)
+
 readonly newest_go=go1.27.5
 
 # as_nobody runs the README's command as a user who owns nothing but copies of the checkout and of the newest Go.
@@ -318,7 +341,7 @@ unpublished() {
 	for dir in $modules; do
 		if published "$dir" || [[ $dir =~ ^(internal/compat|fuzz/model)$ ]]; then continue; fi
 		step "$dir"
-		packages=$(go list -C "$dir" ./... | grep -vxE "$module/(bench/engines/crashtest|bench/engines/operator|service/bench/browser)")
+		packages=$(go list -C "$dir" ./... | grep -vxE "$module/(bench/engines/crashtest|bench/engines/oldage|bench/engines/operator|service/bench/browser)")
 		# shellcheck disable=SC2086
 		TEST_SCALE=test go test -C "$dir" $packages -timeout 30m
 	done

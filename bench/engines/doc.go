@@ -6,5 +6,6 @@
 //	layers                                    wal/machine and wal/queue beside bbolt, Pebble and dque
 //	otel                                      adapter/otel beside file_storage, and in a real collector
 //	crashtest                                 Pebble and goleveldb in the crash test of waltest
+//	oldage                                    thousands of short runs of each kind of log, and what they leave
 //	operator                                  walctl's advice, obeyed and judged by the owner of each kind of log
 package engines
