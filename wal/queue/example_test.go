@@ -17,7 +17,7 @@ func ship(ctx context.Context, c *queue.Consumer, send func(queue.Item) error) e
 	for {
 		item, err := c.Next(ctx)
 		if errors.As(err, new(*queue.ReadError)) { // the queue has logged it, and goes on with later items
-			time.Sleep(time.Second)
+			time.Sleep(time.Second) // real time: the next call may fail at once
 			continue
 		}
 		if err != nil {
