@@ -20,12 +20,13 @@ Repairs the damage to the log in DIR that can be repaired without any loss:
   - a single flipped bit: it is flipped back if the checksum is right then
   - files with swapped or wrong names: they get their names back
   - a lost FRONT, if the segments say all that it had
+  - a bad sector that hides nothing which the program needs: a new file replaces its file
 
 repair changes nothing else, and no program may have the log open. It first saves
 the bytes that it writes over in a file .repaired-TIME in DIR, which the log ignores.
 
-With -from, repair also takes damaged groups, the end of a file that was cut short, and
-missing segments from COPY. That is a backup, a restored archive or any other copy of the
+With -from, repair also takes damaged or unreadable groups, the end of a file that was cut
+short, and missing segments from COPY. That is a backup, a restored archive or any other copy of the
 log. The log gets only its own bytes back, and no record that a truncation has dropped.
 So -from is safe for a raft node. It needs no key, and never changes COPY. If COPY does
 not help, repair says why. You can then run it again with another copy.
@@ -44,6 +45,16 @@ If repair is interrupted, run it again too. -from has these limits:
 If durable records stay lost, repair prints what you can still do. It prints no command
 that loses more than a start of the program would, or whose result the program refuses.
 
+If a bad sector hides records or the newest meta, repair leaves its file as it is, since
+the disk may return the bytes later. It lists what the sector hides, and prints the command
+that gives that up. For a log that can have gaps, this is -accept-loss RANGES alone. It
+puts zeros in the place of the sector, and all other records keep their LSNs. RANGES is
+"none" if the sector hides no record. Pass -from again if COPY has a part of the bytes. If
+the end of the log or its newest meta may be lost, the log is marked as restored.
+
+A new file needs as much space as the old one, and gets its mode. The old file stays in DIR
+as .unreadable-NAME, which the log ignores. That keeps other files off the bad sector.
+
 A point-in-time recovery ends the log before the first damage. It needs -accept-loss
 with exactly the range that repair has printed, and one of these:
 
@@ -57,19 +68,21 @@ Run "walctl recover" before that. It saves the records after the damage too.
 The log is then marked as restored. A raft node may have lost its vote, so it refuses
 that log until its option AcceptRestored is set.
 
-repair refuses -accept-loss if the owner of the log would refuse the result, as a state
+repair refuses such a recovery if the owner of the log would refuse the result, as a state
 machine does after damage to its snapshot. For a machine in a set of streams, also pass
--stream. repair refuses -accept-loss for a queue and for a collector's storage, which
+-stream. repair refuses it for a queue and for a collector's storage, which
 lose only their damaged items without it.
 
-repair refuses -accept-loss for a whole set, because that would undo the later
+repair refuses it for a whole set too, because that would undo the later
 truncations of all streams. "walctl recover" and "walctl import" keep all that can be
 read. If a set has no copy of a change, Open refuses it. -accept-lost-changes then lets
 it open again. After that, any stream may lack records or have truncated ones again, and
 the set is marked as restored. repair prints what each stream has, and exits with 0. The
 flag changes nothing while "walctl recover" would save more.
 
-The exit code is 0 if the log is whole now, or as a crash leaves it, and 2 if not.`,
+The exit code is 0 if the log is whole now, or as a crash leaves it. It is 0 too if
+repair has replaced all files with bad sectors, and the program can start. It is 1 if a
+bad sector is left in a segment, and 2 if damage is.`,
 	examples: []example{
 		{"walctl repair -n /var/lib/db/wal", "shows what it would do"},
 		{"walctl repair -from /backup/db-wal /var/lib/db/wal", "takes what is damaged from a backup"},
@@ -84,7 +97,8 @@ The exit code is 0 if the log is whole now, or as a crash leaves it, and 2 if no
 			"directory `COPY`")
 		flags.Int64Var(&o.Search, "search", 64<<10, "look for a flipped bit in records of up to `BYTES`; "+
 			"512 KiB and more take a minute each")
-		flags.StringVar(&o.AcceptLoss, "accept-loss", "", "give up the records `FIRST-LAST`; \"FIRST-\" means all from FIRST on")
+		flags.StringVar(&o.AcceptLoss, "accept-loss", "", "give up the records `FIRST-LAST`; \"FIRST-\" means all from FIRST on. "+
+			"For bad sectors, commas join several ranges")
 		flags.BoolVar(&o.ReuseLSNs, "reuse-lsns", false, "with -accept-loss: give the lost LSNs to new records")
 		flags.BoolVar(&o.DropAll, "drop-all", false, "with -accept-loss: drop all records, and go on after the last lost LSN")
 		flags.BoolVar(&o.AcceptLostChanges, "accept-lost-changes",

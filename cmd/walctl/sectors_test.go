@@ -382,7 +382,7 @@ func TestRepairNamesTheStreamsInABadSector(t *testing.T) {
 
 func TestAKindThatNeedsAllRecordsEndsAtABadSector(t *testing.T) {
 	inStillTime(t, func(t *testing.T) {
-		mem, _ := longLog(t, metaOf["hashiraft"])
+		_, mem := longLog(t, metaOf["hashiraft"])
 		fsys := sectorWith(t, mem, "<48>").on(mem)
 		answers(t, fsys, "repair -accept-loss 46-50 log", exitError, "cannot go on after a gap")
 		require.Contains(t, obey(t, fsys, dir), "AcceptRestored")
@@ -405,6 +405,18 @@ func TestRepairOfASectorBetweenRecordsWantsConsent(t *testing.T) {
 		require.Contains(t, obey(t, fsys, dir), "A reader then ends at the gap")
 		require.NoError(t, startNode(fsys, dir))
 		answers(t, fsys, "cat log 2", exitSound, "two")
+	})
+}
+
+func TestRaftNodeThatStartsBesideABadSectorKeepsItsLaterEntries(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		mem, _ := longLog(t, metaOf["hashiraft"])
+		for _, record := range []string{"<20>", "<48>"} {
+			fsys := sectorWith(t, mem, record).on(mem.Clone())
+			require.Contains(t, obey(t, fsys, dir), "Open succeeds")
+			require.NoError(t, startNode(fsys, dir))
+			answers(t, fsys, "cat log 60", exitSound, "<60>")
+		}
 	})
 }
 

@@ -51,7 +51,7 @@ var diagram = []row{
 	{"cmd/walctl/internal/verify", "cmd/walctl/internal/content cmd/walctl/internal/logdir cmd/walctl/internal/progress " +
 		"cmd/walctl/internal/words internal/archivefile internal/human internal/kind internal/machinefmt internal/raftfile " +
 		"cmd/walctl/internal/draft internal/owner internal/queuefmt internal/vfs recovery segment wal wal/streams"},
-	{"cmd/walctl/internal/draft", "internal/vfs recovery segment"},
+	{"cmd/walctl/internal/draft", "internal/raftfile internal/vfs recovery segment"},
 	{"cmd/walctl/internal/content", "cmd/walctl/internal/keyring cmd/walctl/internal/logdir cmd/walctl/internal/words " +
 		"internal/archivefile internal/codec internal/kind internal/machinefmt internal/queuefmt internal/raftfile " +
 		"internal/streamop internal/vfs recovery segment wal wal/queue wal/streams"},

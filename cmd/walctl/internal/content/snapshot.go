@@ -94,6 +94,10 @@ func (f *Snapshot) Verify(out io.Writer) error {
 	if errors.Is(err, segment.ErrCorrupt) {
 		return &SnapshotError{f.Path, "the snapshot of the raft node is damaged"}
 	}
+	var failed *fs.PathError
+	if vfs.IsUnreadable(err) && errors.As(err, &failed) && failed.Op == "read" {
+		return &SnapshotError{f.Path, "the disk cannot read the snapshot of the raft node"}
+	}
 	return err
 }
 

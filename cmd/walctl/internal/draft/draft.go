@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/raftfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -21,6 +22,7 @@ import (
 type Dir struct {
 	vfs.FS
 	path   string
+	abs    string              // package wal uses this name of the directory
 	drafts map[string]*content // by path
 }
 
@@ -37,8 +39,16 @@ type patch struct {
 	bytes []byte
 }
 
-// others are the files of a log besides its segments.
-var others = []string{segment.FrontName, segment.LedgerName, segment.ReserveName}
+func isOfLog(name string) bool {
+	_, isSegment := segment.ParseName(name)
+	return isSegment || IsSnapshot(name) || name == segment.FrontName || name == segment.LedgerName || name == segment.ReserveName
+}
+
+// IsSnapshot reports whether the file has the snapshot of a raft node.
+func IsSnapshot(path string) bool {
+	name := filepath.Base(path)
+	return raftfile.IsName(name) || raftfile.IsGroupName(name)
+}
 
 // chunk is how many bytes of a file are in memory at a time.
 const chunk = 1 << 20
@@ -49,12 +59,15 @@ func Scan(ctx context.Context, fsys vfs.FS, dir string) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Dir{FS: fsys, path: dir, drafts: map[string]*content{}}
+	abs, err := fsys.Abs(dir)
+	if err != nil {
+		return nil, err
+	}
+	d := &Dir{FS: fsys, path: dir, abs: abs, drafts: map[string]*content{}}
 	buf := make([]byte, chunk)
 	for _, name := range names {
 		path := filepath.Join(dir, name)
-		_, isSegment := segment.ParseName(name)
-		if !isSegment && !slices.Contains(others, name) || !vfs.IsRegular(fsys, path) {
+		if !isOfLog(name) || !vfs.IsRegular(fsys, path) {
 			continue
 		}
 		holes := findHoles(ctx, fsys, path, buf)
@@ -96,9 +109,31 @@ func (d *Dir) Error(path string) *segment.UnreadableError {
 	return &segment.UnreadableError{Path: path, Offset: first.Off, Err: first.Err}
 }
 
+// Fill gives a draft the bytes that the file from has in the place of its holes. Nothing verifies them.
+func (d *Dir) Fill(path, from string) error {
+	source, err := d.FS.Open(from, vfs.ReadOnly)
+	if err != nil {
+		return err
+	}
+	defer source.Close() // it was only read
+	f := &file{content: d.drafts[path]}
+	for _, h := range f.holes {
+		if _, err := io.CopyN(io.NewOffsetWriter(f, h.Off), io.NewSectionReader(source, h.Off, h.End-h.Off), h.End-h.Off); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Discard drops the draft of a file.
+func (d *Dir) Discard(path string) { delete(d.drafts, path) }
+
 // Open implements [vfs.FS]. A draft allows ReadAt, WriteAt, Sync, Stat and Close.
 func (d *Dir) Open(name string, mode vfs.Mode) (vfs.File, error) {
 	c := d.drafts[name]
+	if filepath.Dir(name) == d.abs {
+		c = d.drafts[filepath.Join(d.path, filepath.Base(name))]
+	}
 	if c == nil {
 		return d.FS.Open(name, mode)
 	}

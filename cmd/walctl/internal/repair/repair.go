@@ -109,12 +109,8 @@ func (r *repairer) conclude(ctx context.Context, done *target) (Result, error) {
 	resumes := o.keepsLater() && !sectors.found
 	switch {
 	case sectors.left != nil:
-		result := Result{Summary: sectors.left.Summary(), Advice: sectors.left.Advice(o.From), ReadErr: true}
-		if sectors.left.GapRefusal() == nil {
-			result.Loss = sectors.left.Records()
-		}
-		return result, nil
-	case sectors.found && o.DryRun:
+		return *sectors.left, nil
+	case sectors.replaced && o.DryRun:
 		return Result{Summary: "a file has a bad sector; run repair without -n, which replaces the file", ReadErr: true}, nil
 	case ends && o.Stream == "":
 		return r.giveUp(ctx)
@@ -126,7 +122,7 @@ func (r *repairer) conclude(ctx context.Context, done *target) (Result, error) {
 	switch {
 	case ends:
 		return r.giveUpInStream()
-	case sectors.found, resumes:
+	case sectors.replaced, resumes:
 		return r.reportReplaced(ctx, done)
 	}
 	return r.report(ctx, done.changes)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"slices"
 
@@ -25,7 +26,8 @@ import (
 // sectors is what a run has done about bad sectors.
 type sectors struct {
 	found    bool
-	left     *verify.Unreadable // nil: no file with bad sectors is left
+	replaced bool
+	left     *Result            // says what the other files hide; nil: there are none
 	givenUp  *verify.Unreadable // zeros are in place of these bytes now; may be nil
 	restored bool               // the log has the mark of a restore, or must get it
 }
@@ -44,8 +46,8 @@ func (t *target) findSectors(ctx context.Context) (err error) {
 // replaceFiles replaces the files whose drafts lack nothing. It replaces the others if the owner needs nothing of
 // what they lack, or if the operator has named it.
 func (t *target) replaceFiles(ctx context.Context, log content.Log, o Options) error {
-	if len(t.drafts.Paths()) == 0 {
-		return nil
+	if err := t.replaceSnapshots(o.From); err != nil || len(t.drafts.Paths()) == 0 {
+		return err
 	}
 	cost, err := t.drafts.Finish(ctx, t.dryRun)
 	if err != nil {
@@ -72,13 +74,39 @@ func (t *target) replaceFiles(ctx context.Context, log content.Log, o Options) e
 	case o.AcceptLoss != "" && o.Stream == "":
 		err = checkUnreadable(log, u, o)
 	case !u.IsHarmless():
-		t.sectors.left = u
+		t.sectors.left = &Result{Summary: u.Summary(), Advice: u.Advice(o.From), ReadErr: true}
+		if u.GapRefusal() == nil {
+			t.sectors.left.Loss = u.Records()
+		}
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("repair: no record was given up: %w", err)
 	}
 	return t.giveUpFiles(u, lacking)
+}
+
+// replaceSnapshots replaces the snapshot files that verify with the bytes of the copy in from. A part of one is of no
+// use, so the others stay, and the report names those that the node needs.
+func (t *target) replaceSnapshots(from string) error {
+	for _, path := range t.drafts.Paths() {
+		if !draft.IsSnapshot(path) {
+			continue
+		}
+		name := filepath.Base(path)
+		if from != "" {
+			_ = t.drafts.Fill(path, filepath.Join(from, name)) // the checksum decides
+		}
+		file := content.OpenSnapshot(t.config(), name)
+		err := file.Verify(io.Discard)
+		file.Close()
+		if err != nil {
+			t.drafts.Discard(path)
+		} else if err := t.replace(path); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkUnreadable returns an error unless the operator has named the loss, and the owner opens what is left.
@@ -134,6 +162,7 @@ func (t *target) replace(path string) error {
 			return fmt.Errorf("repair: %w", err)
 		}
 	}
+	t.sectors.replaced = true
 	for _, c := range append(t.drafted[path], c) {
 		if err := t.report(c); err != nil {
 			return err

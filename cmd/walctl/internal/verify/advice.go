@@ -132,9 +132,11 @@ func (l Loss) startOfOwner() outlook {
 	policy := l.Kind.OnDamage
 	oldest := l.Kind.Oldest(l.newestMeta())
 	switch {
+	case l.outlook != nil:
+		return *l.outlook
 	case policy == kind.Salvages:
 		return mayStart
-	case l.start.Refusal() != nil, l.readErr != nil, policy == kind.Refuses:
+	case l.start.Refusal() != nil, policy == kind.Refuses:
 		return refuses
 	case policy == kind.Opens:
 		return starts

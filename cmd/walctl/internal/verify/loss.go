@@ -26,8 +26,9 @@ type Loss struct {
 	ended *recovery.Plan // of the point-in-time recovery
 
 	// If drafts stand for files with bad sectors.
-	readErr error  // of the owner's wal.Open, on the files themselves; may be nil
-	from    string // the copy that has filled parts of the drafts; "": none
+	outlook *outlook // of the owner, with the files themselves
+	readErr error    // of its Open then; may be nil
+	from    string   // the copy that has filled parts of the drafts; "": none
 }
 
 // readable sums up what a Rescue has found.

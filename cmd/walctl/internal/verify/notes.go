@@ -8,11 +8,13 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/draft"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/archivefile"
 	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/raftfile"
 	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/segment"
 )
 
 // Notes are sentences for the operator.
@@ -27,7 +29,7 @@ func (v *Result) Remarks() (n Notes, err error) {
 			"A copy that was made file by file, while a program wrote to the log, looks like that: " +
 			"make it again with \"walctl backup\". If this is no copy, the disk has lost writes.")
 	}
-	if keys := v.log.Keys; keys.HasKeys() && v.Set == nil && v.unchecked == nil {
+	if keys := v.log.Keys; keys.HasKeys() && v.Set == nil && v.unchecked == nil && v.sectors == nil {
 		n.addf("verify has not used the keys. To check them: walctl keys -keys %s %s",
 			words.Quoted(keys.Path()), words.Quoted(v.cfg.Dir))
 	}
@@ -101,9 +103,13 @@ func (v *Result) noteSectors(ctx context.Context, n *Notes) {
 		k = v.log.Kind(ctx, nil)
 	}
 	outlook, refusal := startBesideSectors(v.log, true, k, v.found)
+	snapshot := slices.IndexFunc(v.sectors, func(s *segment.UnreadableError) bool { return draft.IsSnapshot(s.Path) })
+	if snapshot >= 0 {
+		refusal = v.sectors[snapshot]
+	}
 	n.addf("%s", openNote(outlook, refusal, k))
 	n.addf("To replace a file with a bad sector, or to learn what that costs: walctl repair %s", v.log.Operands())
-	if _, _, err := v.log.ReadFront(); err == nil && v.Gaps != nil {
+	if _, _, err := v.log.ReadFront(); err == nil && (v.Gaps != nil || snapshot >= 0) {
 		n.addf("To take what cannot be read from a backup or another copy: walctl repair -from COPY %s", v.log.Operands())
 	}
 	n.addf("To save every record that can be read: walctl recover %s OUT", words.Quoted(v.cfg.Dir))

@@ -24,7 +24,7 @@ type Unreadable struct {
 
 	cost    draft.Cost
 	first   error          // of the first bad sector
-	outlook outlook        // of the owner, while the sectors are there
+	opens   bool           // the owner starts with the zeros
 	drafted *recovery.Plan // of all segments, with the zeros
 	passed  *recovery.Plan // of a recovery that passes the zeros
 	set     *SetCheck      // after that recovery; nil: the log is no set, or walctl lacks its keys
@@ -41,7 +41,9 @@ func FindUnreadable(ctx context.Context, log content.Log, drafts *draft.Dir, cos
 	if err != nil {
 		return nil, err
 	}
-	u.outlook, u.readErr = startBesideSectors(disk, live, u.Kind, u.found)
+	u.opens = u.startOfOwner() == starts
+	u.outlook = new(outlook)
+	*u.outlook, u.readErr = startBesideSectors(disk, live, u.Kind, u.found)
 	u.drafted, err = recovery.Examine(cfg)
 	if err != nil {
 		return nil, err
@@ -122,7 +124,13 @@ const noRecords = "none"
 
 // LosesNewest reports whether the sectors may hide the end of the log, its newest meta, or a truncation.
 func (u *Unreadable) LosesNewest() bool {
-	return u.hidesEnd() || u.passed.Report.MetaUnknown || u.cost.MayRevive && u.mayTruncateBack()
+	return u.hidesEnd() || u.passed.Report.MetaUnknown && !u.frontHasMeta() || u.cost.MayRevive && u.mayTruncateBack()
+}
+
+// frontHasMeta reports whether Close has noted that the newest readable meta, or none, is in force.
+func (u *Unreadable) frontHasMeta() bool {
+	p := u.passed
+	return p.Last != nil && p.Front.Trimmed == p.Last.ID && p.Front.MetaSum == segment.SumMeta(p.Last.Header.Salt, p.Meta)
 }
 
 func (u *Unreadable) hidesEnd() bool {
@@ -146,7 +154,7 @@ func (u *Unreadable) GapRefusal() error {
 	switch {
 	case u.passed.Refusal() != nil:
 		return u.passed.Refusal()
-	case !u.Kind.LivesWithGaps() && u.drafted.Refusal() != nil:
+	case !u.startsWithGaps() && *u.outlook != mayStart:
 		return fmt.Errorf("%s cannot go on after a gap", u.Kind.Name)
 	case u.set != nil && u.set.refusal != nil && !u.set.accepts:
 		return u.set.refusal
@@ -155,6 +163,11 @@ func (u *Unreadable) GapRefusal() error {
 	}
 	report := u.passed.Report
 	return u.log.OwnerWouldRefuse(u.Kind, u.log.TellingMeta(content.MetaOf(u.passed)), report.First, report.Last)
+}
+
+// startsWithGaps reports whether the owner certainly does without the records in the sectors.
+func (u *Unreadable) startsWithGaps() bool {
+	return u.Kind.LivesWithGaps() || u.opens || *u.outlook == starts || u.drafted.Refusal() == nil
 }
 
 // Summary says in a sentence what is left after a repair.
@@ -183,17 +196,20 @@ func (u *Unreadable) Advice(from string) (lines []string) {
 		return slices.Concat(lines, fromAdvice(u.log, u.start),
 			[]string{"To keep all that can be read: " + RescueSteps(u.log) + ".", u.Kind.Restore + " if they have lost too much."})
 	}
+	u.from = from
 	if err != nil {
-		u.from = from
 		return append(lines, u.AdviceAfterRepair()...)
 	}
-	lines = slices.Concat(lines, u.rescueAdvice(), []string{openNote(u.outlook, u.readErr, u.Kind)}, u.GapConsequences())
+	if !u.startsWithGaps() {
+		return slices.Concat(lines, u.AdviceAfterRepair(), []string{"If it starts, repeat this command with only " + flags + " to get rid of the sector."})
+	}
+	lines = slices.Concat(lines, u.rescueAdvice(), []string{openNote(*u.outlook, u.readErr, u.Kind)}, u.GapConsequences())
 	switch {
 	case u.Kind.HasStreams && u.set == nil:
 		return append(lines, passKeysForStreams)
 	case u.isOwnerHidden():
 		return append(lines, passKeysForOwner, "If that program uses no adapter, repeat this command with "+flags+".")
-	case u.isOwnerUnknown():
+	case u.isOwnerUnknown() && !u.frontHasMeta():
 		return slices.Concat(lines, u.unknownOwnerAdvice(), []string{"If the program keeps no meta, repeat this command with " + flags + "."})
 	}
 	return append(lines, "To give up only what the disk cannot read, and keep all other records: walctl repair "+flags+" "+u.log.Operands())
