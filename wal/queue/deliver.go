@@ -162,7 +162,9 @@ func (c *Consumer) takeReady(ctx context.Context) (Item, *Damage, error) {
 			if !began.IsZero() && ctx.Err() == nil && time.Since(failingSince) < rereadEvery {
 				continue
 			}
-			return Item{}, nil, c.readErr()
+			if err := c.readErr(); err != nil { // otherwise the item was dropped meanwhile
+				return Item{}, nil, err
+			}
 		}
 		if err == nil && q.expires() && q.isOld(item.Time) {
 			q.expire()

@@ -179,6 +179,20 @@ func TestABusyConsumerTriesUnreadableItemsOnceAMinute(t *testing.T) {
 	})
 }
 
+func TestAnItemThatIsDroppedDuringItsFailedReadStopsNothing(t *testing.T) {
+	run(t, queue.Options{Log: wal.Options{SegmentSize: 16 << 10}}, func(t *testing.T, r *rig) {
+		for range 30 {
+			r.put(1, 1000)
+		}
+		c := r.consumer("a")
+		first := r.Log().Segments()[0]
+		r.disk.Fail(waltest.Fault{Sticky: true, Match: func(call waltest.Call) bool {
+			return call.Op == waltest.Read && call.Name == first.Path && c.DropBefore(30) == nil
+		}})
+		require.Equal(t, ids{30}, r.take("a"))
+	})
+}
+
 func TestGoroutinesThatShareAConsumerGetEachItemOnce(t *testing.T) {
 	withEachTrouble(t, queue.Options{MaxPending: 8}, 20, func(t *testing.T, r *rig, heal func()) {
 		c := r.consumer("a")

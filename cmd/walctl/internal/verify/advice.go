@@ -195,7 +195,7 @@ func (l Loss) passingAdvice() (lines []string) {
 	}
 	lines = append(lines, "The program also starts as it is. It then passes the damaged items for good, so try a repair first.")
 	if l.start.Report.EndUnknown {
-		lines = append(lines, fmt.Sprintf("Items after %d may be lost uncounted, and new items get their IDs.", l.start.Report.Last))
+		lines = append(lines, fmt.Sprintf("Items after %d may be lost. Their number is unknown, and new items may get their IDs.", l.start.Report.Last))
 	}
 	return lines
 }
