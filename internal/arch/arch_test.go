@@ -13,7 +13,7 @@ import (
 const module = "github.com/tidemark/tidemark"
 
 // core lists the packages that every test file may import, and package fuzz.
-const core = "internal/codec internal/codectest internal/view wal/machine wal/queue internal/queuefmt internal/machinefmt wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/child internal/scale internal/manual internal/need internal/rounds internal/sample internal/sampledisk internal/storetest internal/testheap internal/thindisk wal/archive fuzz/damage fuzz/oracle fuzz/refdecoder"
+const core = "internal/badpage internal/codec internal/codectest internal/view wal/machine wal/queue internal/queuefmt internal/machinefmt wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/child internal/scale internal/manual internal/need internal/rounds internal/sample internal/sampledisk internal/storetest internal/testheap internal/thindisk wal/archive fuzz/damage fuzz/oracle fuzz/refdecoder"
 
 // A row is a package, with the packages that it may import.
 type row struct{ pkg, imports string }
@@ -87,6 +87,7 @@ var diagram = []row{
 	{"fuzz/mutants", ""},                                               // runs tests of this module, but uses none of its code
 	{"fuzz/damage", "fuzz/refdecoder internal/vfs/memfs internal/vfs"}, // for tests
 	{"fuzz/refdecoder", ""},                                            // must not share mistakes with package segment
+	{"internal/badpage", "segment wal/waltest"},                        // for tests
 	{"internal/sampledisk", "wal/waltest internal/scale"},              // for tests
 	{"internal/thindisk", "internal/need"},                             // for tests
 	{"internal/storetest", "wal/archive"},                              // for tests
