@@ -61,6 +61,9 @@
 // The set cannot move a damaged record. It logs that, counts it in Stats.DamagedRecords, and drops the
 // segment. If more than 256 records are affected, it keeps the segment and reports Stats.ReclaimErr.
 //
+// A bad sector is no damage. Open uses the other copy of a change there. The set gives up no record that it
+// cannot read, or whose key is missing. It keeps that segment and all later ones, and reports Stats.ReclaimErr.
+//
 // # Concurrency
 //
 // Any goroutine may call any method of Set and Stream at any time, also in the body of a loop over
@@ -87,6 +90,7 @@
 //	pace.go     lets that work share the syncs of busy callers
 //	census.go   chooses the segments to drop; move.go copies their live records
 //	givenup.go  the damaged records that could not be moved
+//	stuck.go    the records that cannot be read now, and hold the log
 //	held.go     waits for a hold or an archive to release segments
 //	view.go     a read-only set follows the writer
 //	stats.go    Stats, Usage

@@ -12,17 +12,25 @@ import (
 // looks like any truncation. So the root names them, and a backup without keys can see that it would lose
 // their only sound copy.
 
-// givenUp is a live record whose segment is gone, or is about to go.
-type givenUp struct {
+// located is a record, with its position at one moment.
+type located struct {
 	stream *Stream
 	lsn    LSN
 	pos    LSN
 }
 
 // isLive is false once the stream has dropped the record, or the set has moved it after all. Requires mu.
-func (g givenUp) isLive() bool {
+func (g located) isLive() bool {
 	st := g.stream
 	return st.first <= g.lsn && g.lsn < st.next() && st.places.at(int(g.lsn-st.first)).Pos == g.pos
+}
+
+// fromFirstLive returns list without the dead records at its start. Requires mu.
+func fromFirstLive(list []located) []located {
+	for len(list) > 0 && !list[0].isLive() {
+		list = list[1:]
+	}
+	return list
 }
 
 // findGivenUp notes that the live records below the position cut are given up, and returns their number.
@@ -30,15 +38,15 @@ func (s *Set) findGivenUp(cut LSN) int {
 	s.look()
 	all := s.mu.all
 	s.mu.Unlock()
-	var list []givenUp
+	var list []located
 	for r := range s.runs(all) {
 		for i, p := range r.places {
 			if p.Pos != 0 && p.Pos < cut {
-				list = append(list, givenUp{r.stream, r.first + LSN(i), p.Pos})
+				list = append(list, located{r.stream, r.first + LSN(i), p.Pos})
 			}
 		}
 	}
-	slices.SortFunc(list, func(a, b givenUp) int { return cmp.Compare(a.pos, b.pos) })
+	slices.SortFunc(list, func(a, b located) int { return cmp.Compare(a.pos, b.pos) })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.givenUp = list
@@ -61,9 +69,7 @@ func (s *Set) acceptGivenUp() {
 func (s *Set) oldestGivenUp() LSN {
 	s.lock()
 	defer s.mu.Unlock()
-	for len(s.mu.givenUp) > 0 && !s.mu.givenUp[0].isLive() {
-		s.mu.givenUp = s.mu.givenUp[1:]
-	}
+	s.mu.givenUp = fromFirstLive(s.mu.givenUp)
 	if len(s.mu.givenUp) == 0 {
 		return 0
 	}

@@ -104,8 +104,8 @@ func (k *keeper) run(s *Set) {
 		var look <-chan time.Time
 		err := s.withTurn(k.ctx, func(ctx context.Context) error {
 			err := s.work(ctx)
-			if k.held.lookEvery > 0 {
-				look = time.After(k.held.lookEvery)
+			if every := s.lookEvery(); every > 0 {
+				look = time.After(every)
 			}
 			return err
 		})

@@ -11,14 +11,14 @@ import (
 )
 
 // loader builds a table from the log. It takes each op from its recap. It reads the op itself only
-// if that recap is damaged, or not written yet.
+// if that recap is damaged, unreadable or not written yet.
 type loader struct {
 	table
 	journal *journal // at the end: the ops that no recap has
 	root    streamop.Root
 	last    LSN   // of the log
 	recaps  []LSN // the positions of the recaps that the root leads to, damaged or not
-	fragile bool  // a recap is damaged, so some ops have one copy only
+	fragile bool  // a recap is damaged or unreadable, so some ops have one copy only
 }
 
 func (s *Set) load() (*loader, error) {
@@ -74,6 +74,11 @@ func (s *Set) rootOf(meta []byte, last LSN) (streamop.Root, error) {
 	return root, err
 }
 
+// hidesOp reports whether err is about the bytes of an op, so that its other copy may help.
+func hidesOp(err error) bool {
+	return errors.Is(err, wal.ErrCorrupt) || errors.Is(err, wal.ErrUnreadable)
+}
+
 func noCopy(damage error) error {
 	return fmt.Errorf("no copy of a change can be read, and it may be a truncation: run walctl verify, "+
 		"restore a copy, or set Options.AcceptLoss: %w", damage)
@@ -85,7 +90,7 @@ func (l *loader) findRecaps() (list []op, err error) {
 		l.recaps = append(l.recaps, pos)
 		var o op
 		record, err := l.set.log.Read(pos, nil)
-		if err != nil && !errors.Is(err, wal.ErrCorrupt) {
+		if err != nil && !hidesOp(err) {
 			return nil, err
 		}
 		if err != nil || o.Decode(record) != nil || !isRecap(&o, pos) {
@@ -154,14 +159,14 @@ func (l *loader) scan(last LSN) error {
 	return l.journal.apply(&l.table, math.MaxUint64)
 }
 
-// readOps calls visit for each position from first to last, with its op or with the damage that
-// hides it.
+// readOps calls visit for each position from first to last, with its op or with the damage or the
+// read error that hides it.
 func (s *Set) readOps(first, last LSN, visit func(pos LSN, o *op, damage error) error) error {
 	f := fetcher{set: s}
 	var o op
 	for pos := first; pos <= last; pos++ {
 		err := f.fetch(place{Pos: pos}, &o)
-		if err == nil || errors.Is(err, wal.ErrCorrupt) {
+		if err == nil || hidesOp(err) {
 			err = visit(pos, &o, err)
 		}
 		if err != nil {

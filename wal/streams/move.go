@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,8 @@ const mostDamaged = 256
 
 // moveBelow copies the live records with a position below cut to the end of the log. It gives up
 // the damaged ones, so that they do not hold the log for ever. Their reads go on to fail.
+//
+// If a record may be readable later, moveBelow copies the others, gives up none, and returns errStuck.
 func (s *Set) moveBelow(ctx context.Context, cut LSN, kept bool) error {
 	m := mover{fetcher: fetcher{set: s}, kept: kept}
 	m.pace()
@@ -42,6 +45,10 @@ func (s *Set) moveBelow(ctx context.Context, cut LSN, kept bool) error {
 	if err := m.flush(ctx); err != nil {
 		return err
 	}
+	if m.stuck != nil {
+		s.noteStuck(m.stuck, m.cause)
+		return errStuck
+	}
 	if s.keeper.damaged.Add(m.damaged); m.damaged > 0 {
 		s.findGivenUp(cut)
 		s.logger.Error("streams: damaged records cannot be moved, and are lost with their segment", "records", m.damaged, "first", m.damage)
@@ -58,6 +65,8 @@ type mover struct {
 	written int64 // table.written when the step began
 	damaged uint64
 	damage  error // of the first damaged record
+	stuck   []located
+	cause   error // of the first stuck record
 }
 
 // move moves record lsn of st, which is at p. A move is one record and makes sense alone. The log
@@ -68,7 +77,7 @@ func (m *mover) move(ctx context.Context, st *Stream, lsn LSN, p place) error {
 	if err == nil {
 		err = st.verify(lsn, p, &o)
 	}
-	if errors.Is(err, wal.ErrCorrupt) {
+	if m.set.takesForLost(err) {
 		if m.damaged++; m.damage == nil {
 			m.damage = st.failAt(lsn, err)
 		}
@@ -78,6 +87,11 @@ func (m *mover) move(ctx context.Context, st *Stream, lsn LSN, p place) error {
 		return fmt.Errorf("more than %d records to move are damaged: run walctl repair, drop them, or set Options.AcceptLoss: %w",
 			mostDamaged, m.damage)
 	}
+	if mayHeal(err) {
+		m.stuck = append(m.stuck, located{st, lsn, p.Pos})
+		m.cause = cmp.Or(m.cause, err)
+		return ctx.Err()
+	}
 	if err != nil {
 		return st.failAt(lsn, err)
 	}
@@ -86,6 +100,11 @@ func (m *mover) move(ctx context.Context, st *Stream, lsn LSN, p place) error {
 		return nil
 	}
 	return m.flush(ctx)
+}
+
+// takesForLost reports whether the set gives up a record whose read has failed with err.
+func (s *Set) takesForLost(err error) bool {
+	return errors.Is(err, wal.ErrCorrupt) || s.options.AcceptLoss && errors.Is(err, wal.ErrUnreadable)
 }
 
 func (m *mover) flush(ctx context.Context) error {

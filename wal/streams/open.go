@@ -35,6 +35,9 @@ type Options struct {
 	// AcceptLoss also lets the set drop a segment in which more than 256 live records are damaged. And
 	// it accepts the loss of the records that the set has given up so far, so that copies succeed again.
 	//
+	// With AcceptLoss, the set takes a bad sector for damage. So it gives up the changes and the records there,
+	// although the disk may return them later. It gives up nothing for a missing key.
+	//
 	// A raft node must not go on under its old identity after that.
 	AcceptLoss bool
 }
@@ -52,6 +55,7 @@ const logRecordSize = 1 << 30 // the most that a log accepts
 //   - [ErrForeign]: dir has another log.
 //   - [wal.CorruptError]: Open can read no copy of a change. Run walctl repair, restore a copy, or
 //     set Options.AcceptLoss.
+//   - [wal.UnreadableError]: a bad sector hides the only copy of a change. The remedies are the same.
 //   - [wal.ErrVersion]: a newer version of this package has written the set.
 //   - [wal.ErrNoSpace]: a new set, or one with AcceptLoss, needs space.
 func Open(dir string, opts *Options) (*Set, error) {

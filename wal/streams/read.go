@@ -211,6 +211,8 @@ type fetcher struct {
 	reader *wal.Reader
 	next   LSN    // the position that reader reads next; 0: it must seek
 	buf    []byte // for a record that reader has not found
+
+	hole *wal.UnreadableError // the last one, since each read of a bad sector may take seconds
 }
 
 // nearBytes is about how many bytes of other ops a fetcher passes instead of seeking.
@@ -218,6 +220,9 @@ const nearBytes = 4 << 10
 
 // fetch sets o to the op at p. Its body is valid until the next call.
 func (f *fetcher) fetch(p place, o *op) (err error) {
+	if h := f.hole; h != nil && h.LSN <= p.Pos && p.Pos < h.Next {
+		return h
+	}
 	switch {
 	case f.reader == nil:
 		f.reader, err = f.set.log.NewReader(p.Pos)
@@ -233,6 +238,7 @@ func (f *fetcher) fetch(p place, o *op) (err error) {
 	// The error may be of another record.
 	f.next = 0
 	if f.buf, err = f.set.log.Read(p.Pos, f.buf[:0]); err != nil {
+		errors.As(err, &f.hole)
 		return err
 	}
 	return f.set.decode(p.Pos, f.buf, o)

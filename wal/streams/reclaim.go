@@ -20,14 +20,19 @@ import (
 // by itself, once the dead bytes exceed a segment and three quarters of the live ones.
 //
 // If ctx ends first, Reclaim returns its error. The other errors are those of [Stream.Append] and
-// of the file system. No error loses a record.
+// of the file system. If a bad sector or a missing key hides a live record, its segment and all later ones
+// stay. The error is then [wal.ErrUnreadable] or [wal.ErrKey], and names the stream. No error loses a record.
 func (s *Set) Reclaim(ctx context.Context) error {
 	return s.onDemand(ctx, func(ctx context.Context) error {
 		if err := errors.Join(s.log.Rotate(), s.relieve(ctx)); err != nil {
 			return err
 		}
 		c := s.takeCensus()
-		return s.dropSegments(ctx, &c, max(c.dead(), c.toLeave(c.live/8)), false)
+		if err := s.dropSegments(ctx, &c, max(c.dead(), c.toLeave(c.live/8)), false); err != nil {
+			return err
+		}
+		_, err := s.oldestStuck()
+		return err
 	})
 }
 
@@ -45,6 +50,9 @@ func (s *Set) Rewrite(ctx context.Context) error {
 		}
 		c := s.takeCensus()
 		if err := s.dropSegments(ctx, &c, c.old(), false); err != nil {
+			return err
+		}
+		if _, err := s.oldestStuck(); err != nil {
 			return err
 		}
 		if s.log.FirstLSN() < end {
@@ -67,9 +75,10 @@ func (s *Set) onDemand(ctx context.Context, work func(context.Context) error) er
 	defer context.AfterFunc(s.keeper.ctx, cancel)()
 	err := s.withTurn(ctx, func(ctx context.Context) error {
 		s.settle(s.newest())
+		s.retryStuck(0)
 		err := work(ctx)
 		s.noteHeld()
-		if s.keeper.held.lookEvery > 0 {
+		if s.lookEvery() > 0 {
 			s.keeper.kick()
 		}
 		return err
@@ -90,6 +99,7 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 	if !k.used.Load() && !s.options.AcceptLoss { // that option is for one Open, which may change nothing
 		return nil
 	}
+	s.retryStuck(readWhenStuck)
 	refused := s.log.Stats().NoSpace // Err is nil while smaller appends fit
 	k.noteRefusals(refused)
 	full := refused != k.refused || errors.Is(s.log.Err(), wal.ErrNoSpace)
@@ -196,8 +206,9 @@ func (s *Set) takeCensus() census {
 	return c
 }
 
-// dropSegments drops the n oldest segments of c.
+// dropSegments drops the n oldest segments of c. It stops before the segment of a stuck record.
 func (s *Set) dropSegments(ctx context.Context, c *census, n int, kept bool) error {
+	n = s.belowStuck(c, n)
 	for from, to := 0, 0; from < n; from = to {
 		to = c.stage(from, n)
 		if dead := min(c.dead(), n); from < dead { // first, since the moves may need their space
@@ -205,7 +216,15 @@ func (s *Set) dropSegments(ctx context.Context, c *census, n int, kept bool) err
 		}
 		cut := c.segments[to].first
 		if _, live := c.sum(from, to); live > 0 {
-			if err := s.moveBelow(ctx, cut, kept); err != nil {
+			err := s.moveBelow(ctx, cut, kept)
+			if err == errStuck && to < n && !kept { // now, since the disk may be full when their segments can go
+				err = cmp.Or(s.moveBelow(ctx, c.segments[n].first, kept), errStuck)
+			}
+			if err == errStuck {
+				to, n = from, s.belowStuck(c, n)
+				continue
+			}
+			if err != nil {
 				return err
 			}
 		}

@@ -52,10 +52,11 @@ type Set struct {
 		spin.Mutex
 		table
 		due     due
-		givenUp []givenUp // by position; some may be live no more
-		watcher *watcher  // nil: no loop over Follow runs
-		viewErr error     // why the table cannot follow the log. In a writer it stays
-		keepErr error     // why the last background work has failed
+		givenUp []located // their segments are gone, or about to go; by position; some may be live no more
+		stuck   stuck
+		watcher *watcher // nil: no loop over Follow runs
+		viewErr error    // why the table cannot follow the log. In a writer it stays
+		keepErr error    // why the last background work has failed
 	}
 
 	journal *journal // of a writer; set by Open
@@ -246,6 +247,9 @@ func (s *Set) Checkpoint(dir string) error {
 		return streamop.ErrLost
 	}
 	_, err := s.log.Checkpoint(dir)
+	if errors.Is(err, wal.ErrUnreadable) {
+		return fmt.Errorf("%w. If no stream needs a record there, Set.Rewrite drops that file", err)
+	}
 	return err
 }
 

@@ -21,6 +21,9 @@ type Stats struct {
 	// ReclaimErr is why the last background work has failed, or nil. The set tries again. Until
 	// that succeeds, space may not come back. On a full disk, and for a minute after a change has found
 	// no space, it also names a hold or an archive that keeps the oldest segments.
+	//
+	// If the set cannot move a record because of a bad sector or a missing key, ReclaimErr names the
+	// streams, the file and the remedies.
 	ReclaimErr error
 }
 
@@ -30,12 +33,13 @@ func (s *Set) Stats() Stats {
 	c := newCensus(s.log.Segments())
 	size, _ := c.sum(0, len(c.segments))
 	held := s.heldError()
+	_, stuck := s.oldestStuck()
 	s.look()
 	defer s.mu.Unlock()
 	t := &s.mu.table
 	return Stats{Streams: len(t.byID), Records: t.records, Bytes: t.bytes, LogBytes: size,
 		MovedRecords: s.keeper.moved.Load(), MovedBytes: s.keeper.movedBytes.Load(),
-		DamagedRecords: s.keeper.damaged.Load(), LostChanges: t.lost, ReclaimErr: cmp.Or(held, s.mu.keepErr)}
+		DamagedRecords: s.keeper.damaged.Load(), LostChanges: t.lost, ReclaimErr: cmp.Or(stuck, held, s.mu.keepErr)}
 }
 
 // Usage says how much of the log a stream takes.

@@ -32,7 +32,9 @@ func (s *Set) refresh() {
 		return
 	}
 	err := s.readOn()
-	if err != nil {
+	if errors.Is(err, wal.ErrUnreadable) && s.mu.applied == s.log.LastLSN() { // it may hide the end, so no load finds more
+		_ = v.reader.Seek(s.mu.applied + 1) // the next refresh reads here again
+	} else if err != nil {
 		replaced := errors.Is(err, wal.ErrRewound)
 		if !replaced { // ErrRewound must stay until a load succeeds
 			_ = v.reader.Seek(s.mu.applied + 1) // if the load fails, the next refresh reads here again
