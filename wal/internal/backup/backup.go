@@ -65,6 +65,8 @@ type target struct {
 	had  []string      // names of the files that were there before, sorted
 	old  segment.Front // of the earlier checkpoint; zero: there is none
 
+	log segment.LogID // of the source
+
 	staged   map[string]bool        // names whose files wait under their temporary names
 	verified map[string]segment.Pin // how far a kept or staged segment was verified
 	metas    map[string][]byte      // the visible meta at that place, unless the log is a plain one
@@ -146,6 +148,7 @@ func (t *target) prepare() (img *image, err error) {
 	if img.front, err = t.src.Image(); err != nil {
 		return nil, err
 	}
+	t.log = img.front.Log
 	if img.parts, err = t.readParts(img.front); err != nil {
 		return nil, err
 	}
@@ -158,7 +161,7 @@ func (t *target) prepare() (img *image, err error) {
 	}
 	t.unstage(img)
 	for _, p := range img.parts {
-		if err := t.stageSegment(p.end); err != nil {
+		if err := t.stageSegment(img, p.end); err != nil {
 			return nil, err
 		}
 	}

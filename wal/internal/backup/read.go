@@ -18,6 +18,8 @@ type file struct {
 	path    string // for errors; a staged file has that of the source
 	size    int64
 	stopped func() error
+
+	lostHeader error // why head had to rebuild the header; nil: it has not
 }
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
@@ -38,14 +40,17 @@ func (t *target) read(fsys vfs.FS, path string, do func(*file) error) error {
 	if err != nil {
 		return err
 	}
-	return do(&file{f, path, info.Size, t.src.Stopped})
+	return do(&file{File: f, path: path, size: info.Size, stopped: t.src.Stopped})
 }
 
 // head reads the header and the opening of f, which must be the segment that end names. If end has
-// only an id, any salt is right.
-func (f *file) head(end segment.Pin) (s *segment.File, err error) {
+// only an id, any salt is right. If the header cannot be read, the salt in end stands in for it.
+func (t *target) head(f *file, end segment.Pin) (s *segment.File, err error) {
 	s = &segment.File{ReaderAt: f, Path: f.path}
-	if s.Header, err = segment.ReadHeader(f, f.path, end.ID); err != nil {
+	s.Header, err = segment.ReadHeader(f, f.path, end.ID)
+	if errors.Is(err, segment.ErrUnreadable) && s.RebuildHeader(t.log, end.ID, end.Salt, f.size) {
+		f.lostHeader = err
+	} else if err != nil {
 		return nil, err
 	}
 	if end.Length > 0 && s.Header.Salt != end.Salt {
@@ -58,7 +63,7 @@ func (f *file) head(end segment.Pin) (s *segment.File, err error) {
 func (t *target) readParts(front segment.Front) (parts []part, err error) {
 	for end := front.End; end.ID >= front.Oldest && err == nil; {
 		err = t.read(t.src.FS, segment.Path(t.src.Dir, end.ID), func(f *file) error {
-			s, err := f.head(end)
+			s, err := t.head(f, end)
 			if err == nil {
 				parts, end = append(parts, part{end, s.First.Opening}), s.First.Prev
 			}
@@ -80,9 +85,9 @@ type contents struct {
 }
 
 // scanFile is scan for the segment in dir.
-func (t *target) scanFile(fsys vfs.FS, dir string, end segment.Pin) (c contents, err error) {
+func (t *target) scanFile(fsys vfs.FS, dir string, end segment.Pin, first segment.LSN) (c contents, err error) {
 	err = t.read(fsys, segment.Path(dir, end.ID), func(f *file) error {
-		c, err = t.scan(f, end)
+		c, err = t.scan(f, end, first)
 		return err
 	})
 	return c, err
@@ -90,8 +95,10 @@ func (t *target) scanFile(fsys vfs.FS, dir string, end segment.Pin) (c contents,
 
 // scan verifies the segment f up to end. If end has only an id, the segment ends at its seal, or
 // with the last frame that verifies.
-func (t *target) scan(f *file, end segment.Pin) (contents, error) {
-	s, err := f.head(end)
+//
+// The records below first may be damaged or unreadable. Then the result has no meta, and may have a record anywhere.
+func (t *target) scan(f *file, end segment.Pin, first segment.LSN) (contents, error) {
+	s, err := t.head(f, end)
 	if err != nil {
 		return contents{}, err
 	}
@@ -100,6 +107,8 @@ func (t *target) scan(f *file, end segment.Pin) (contents, error) {
 	c := walk(sc, s)
 	switch err := sc.Err(); {
 	case end.Length == 0 && (err == nil || errors.Is(err, segment.ErrCorrupt)):
+	case err != nil && c.end.Last+1 < first && hasRecordsFrom(sc, s, end, first):
+		return contents{log: c.log, first: c.first, end: end, newest: end.Length}, nil
 	case err != nil:
 		return c, err
 	case c.end.Length != end.Length || c.end.Chain != end.Chain || c.end.Last != end.Last:
@@ -107,6 +116,24 @@ func (t *target) scan(f *file, end segment.Pin) (contents, error) {
 			Reason: fmt.Sprintf("the segment does not end as the log says: at %d, with LSN %d", end.Length, end.Last)}
 	}
 	return c, nil
+}
+
+// hasRecordsFrom reports whether the segment s verifies from record first up to end, whatever is before that record.
+func hasRecordsFrom(sc *segment.Scanner, s *segment.File, end segment.Pin, first segment.LSN) bool {
+	if first > end.Last {
+		return end.Length > 0
+	}
+	around := *s
+	around.ReaderAt = new(vfs.Holes).Around(s.ReaderAt)
+	sc.Start(&around, end.Length)
+	for sc.Next() != segment.StepFrame || sc.Frame().LSN != first {
+		if sc.Ended() && !sc.Resume() {
+			return false
+		}
+	}
+	for sc.Next() != segment.StepEnd {
+	}
+	return sc.Err() == nil && sc.NextLSN() == end.Last+1
 }
 
 // walk moves sc through the segment s, until the scan ends or comes to a seal.

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/kind"
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -30,7 +32,7 @@ func (t *target) stageSidecar(img *image) error {
 	if sidecar.Named == nil || len(img.parts) == 0 {
 		return nil
 	}
-	c, err := t.scanFile(t.src.FS, t.src.Dir, img.front.End)
+	c, err := t.scanFile(t.src.FS, t.src.Dir, img.front.End, 0)
 	if err != nil {
 		return err
 	}
@@ -57,11 +59,26 @@ func (t *target) stageSidecar(img *image) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: %s", errNoSidecar, path)
 	}
+	if vfs.IsUnreadable(err) {
+		return cmp.Or(t.blameSidecar(path), err)
+	}
 	return err
 }
 
+// blameSidecar returns an error if the disk cannot read the sidecar at path. No repair of the log helps there.
+func (t *target) blameSidecar(path string) error {
+	err := t.read(t.src.FS, path, func(f *file) error {
+		_, err := io.Copy(io.Discard, io.NewSectionReader(f, 0, f.size))
+		return err
+	})
+	if !vfs.IsUnreadable(err) {
+		return nil
+	}
+	return fmt.Errorf("%w: %w: if that lasts, let the program replace that file, as a new snapshot does", segment.ErrUnreadable, err)
+}
+
 // stageSegment stages the segment that ends at end, unless the target has it that far.
-func (t *target) stageSegment(end segment.Pin) error {
+func (t *target) stageSegment(img *image, end segment.Pin) error {
 	name := segment.Name(end.ID)
 	if had := t.verified[name]; had.Salt == end.Salt && had.Length >= end.Length {
 		return nil
@@ -69,34 +86,76 @@ func (t *target) stageSegment(end segment.Pin) error {
 	if t.staged[name] {
 		t.drop(name)
 	}
-	verify := func(f *file) error {
-		c, err := t.scan(f, end)
+	if t.keeps(name, t.verifier(end, 0)) {
+		return nil
+	}
+	return t.read(t.src.FS, segment.Path(t.src.Dir, end.ID), func(f *file) error {
+		s, err := t.head(f, end)
 		if err != nil {
 			return err
 		}
+		err = t.stageWhole(f, s, end)
+		if !errors.Is(err, segment.ErrUnreadable) {
+			return err
+		}
+		if failed := t.stageReadable(img, f, s, end); !errors.Is(failed, segment.ErrCorrupt) {
+			return failed
+		}
+		return err
+	})
+}
+
+// stageWhole links or copies the segment s in f.
+func (t *target) stageWhole(f *file, s *segment.File, end segment.Pin) error {
+	_, _, sealed, err := s.ReadSeal(end.Length, f.size)
+	if err != nil {
+		return err
+	}
+	if sealed {
+		return t.stage(segment.Name(end.ID), f, f.size, true, t.verifier(end, 0))
+	}
+	return t.stage(segment.Name(end.ID), f, max(end.Length, s.First.Step), !t.src.Live, t.verifier(end, 0))
+}
+
+// stageReadable copies a segment with a bad sector. The copy has a new header, no seal, and zeros for the bytes that
+// cannot be read. It verifies only if the checkpoint needs none of these. Open needs all of the newest segment.
+func (t *target) stageReadable(img *image, f *file, s *segment.File, end segment.Pin) error {
+	first := img.front.First
+	if end.ID == img.front.End.ID {
+		first = 0
+	}
+	from := *f
+	from.File = patched{f.File, s.Header.Encode(), new(vfs.Holes).Around(f.File)}
+	return t.stage(segment.Name(end.ID), &from, max(end.Length, s.First.Step), false, t.verifier(end, first))
+}
+
+// patched is a segment with another header, and zeros in its holes.
+type patched struct {
+	vfs.File
+	header []byte
+	rest   io.ReaderAt
+}
+
+func (f patched) ReadAt(p []byte, off int64) (int, error) {
+	n := copy(p, f.header[min(off, segment.HeaderSize):])
+	m, err := f.rest.ReadAt(p[n:], off+int64(n))
+	return n + m, err
+}
+
+// verifier returns the test for the target's copy of the segment that ends at end. first is as for scan.
+func (t *target) verifier(end segment.Pin, first segment.LSN) func(*file) error {
+	return func(f *file) error {
+		c, err := t.scan(f, end, first)
+		if err := cmp.Or(err, f.lostHeader); err != nil {
+			return err
+		}
+		name := segment.Name(end.ID)
 		if meta := codec.Visible(c.codec, c.meta); kind.Of(meta) != kind.Plain {
 			t.metas[name] = meta
 		}
 		t.verified[name] = end
 		return nil
 	}
-	if t.keeps(name, verify) {
-		return nil
-	}
-	return t.read(t.src.FS, segment.Path(t.src.Dir, end.ID), func(f *file) error {
-		s, err := f.head(end)
-		if err != nil {
-			return err
-		}
-		_, _, sealed, err := s.ReadSeal(end.Length, f.size)
-		if err != nil {
-			return err
-		}
-		if sealed {
-			return t.stage(name, f, f.size, true, verify)
-		}
-		return t.stage(name, f, max(end.Length, s.First.Step), !t.src.Live, verify)
-	})
 }
 
 // keeps reports whether the target has a sound file with that name.
@@ -128,6 +187,17 @@ func (t *target) stage(name string, from *file, size int64, mayLink bool, verify
 	return err
 }
 
+// blamed tells a bad sector in its file from an I/O error of the target.
+type blamed struct{ *file }
+
+func (f blamed) ReadAt(p []byte, off int64) (int, error) {
+	n, err := vfs.ReadUpToHole(f.file, p, off)
+	if vfs.IsUnreadable(err) {
+		err = &segment.UnreadableError{Path: f.path, Offset: off + int64(n), Err: err}
+	}
+	return n, err
+}
+
 // copyChunk is how many bytes are copied at a time.
 const copyChunk = 1 << 20
 
@@ -137,7 +207,7 @@ func (t *target) copy(from *file, size int64, path string) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.CopyBuffer(io.NewOffsetWriter(to, 0), io.NewSectionReader(from, 0, size), make([]byte, min(copyChunk, size+1)))
+	_, err = io.CopyBuffer(io.NewOffsetWriter(to, 0), io.NewSectionReader(blamed{from}, 0, size), make([]byte, min(copyChunk, size+1)))
 	if err == nil {
 		err = to.Sync()
 	}
