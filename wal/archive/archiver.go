@@ -223,8 +223,8 @@ func (a *Archiver) whileRunning(ctx context.Context) (context.Context, context.C
 // Sync uploads now, and returns once the archive has all earlier appends and truncations that have
 // succeeded. Of a read-only log it has those that the log's files prove durable.
 //
-// After an error of the store or [wal.ErrCorrupt], the Archiver tries again in the background. It has
-// stopped after [ErrFenced], [ErrDiverged], [wal.ErrVersion], [wal.ErrClosed], and
+// After an error of the store, [wal.ErrCorrupt] or [wal.ErrUnreadable], the Archiver tries again in the
+// background. It has stopped after [ErrFenced], [ErrDiverged], [wal.ErrVersion], [wal.ErrClosed], and
 // [errors.ErrUnsupported], which says that the store cannot be safe. A gap is no error here: see
 // [Archiver.Wait]. The error is also wal.ErrCorrupt if the store is known to have lost an object that the
 // newest point needs.

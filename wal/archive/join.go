@@ -88,14 +88,15 @@ func (a *Archiver) join(ctx context.Context, img *source.Image, tip, from piece)
 	history := from.stretch()
 	for end := img.End; ; end = p.parts[len(p.parts)-1].First.Prev {
 		part, err := img.Part(end)
-		if err != nil {
-			return p, err
-		}
-		if end.ID != 0 && reaches(part, end, tip) {
+		lacksOpening := part != nil && errors.Is(err, segment.ErrUnreadable) // the archive has that of its tip
+		if (err == nil || lacksOpening) && end.ID != 0 && reaches(part, end, tip) {
 			if p.from, p.resumes = tip, end.Length > tip.End.Length; p.resumes {
 				p.parts = append(p.parts, part)
 			}
 			break
+		}
+		if err != nil {
+			return p, err
 		}
 		if history, err = a.back(ctx, history, end.ID); err != nil {
 			return p, err
@@ -203,7 +204,11 @@ func (p *plan) durable(img *source.Image) (ready bool, err error) {
 	for proved := img.Proved; len(p.parts) > 0; {
 		part := p.parts[len(p.parts)-1]
 		if proved < part.End.Length && part.End.ID != img.End.ID {
-			if _, _, sealed, err := part.ReadSeal(part.End.Length, source.MaxSize); err != nil || sealed {
+			_, _, sealed, err := part.ReadSeal(part.End.Length, source.MaxSize)
+			if sealed {
+				return true, nil
+			}
+			if err != nil && !errors.Is(err, segment.ErrUnreadable) { // a seal only lets the upload go on earlier
 				return true, err
 			}
 		}

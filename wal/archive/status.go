@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -72,10 +73,12 @@ func (p *progress) lost(n uint64) (isNew bool) {
 }
 
 // failed notes the error of a round, which may be nil. It reports whether rounds have begun or ceased to
-// fail.
+// fail. A bad sector is news during another failure too.
 func (p *progress) failed(err error) (isNew bool) {
 	p.change(func() {
-		isNew, p.counts.Err = (err == nil) != (p.counts.Err == nil), err
+		was := p.counts.Err
+		isNew = (err == nil) != (was == nil) || errors.Is(err, wal.ErrUnreadable) && !errors.Is(was, wal.ErrUnreadable)
+		p.counts.Err = err
 		if err != nil {
 			p.counts.Failures++
 		}

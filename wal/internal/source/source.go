@@ -140,7 +140,8 @@ func (p *Part) Truncates() bool { return p.First.Compat&segment.CompatTruncates 
 // MaxSize is the size of the largest file of a segment, in bytes.
 const MaxSize = 1 << 35
 
-// Part reads the head of the segment that ends at end. It returns nil if the image begins later.
+// Part reads the head of the segment that ends at end. It returns nil if the image begins later. If only
+// the opening fails, it returns the error and a Part without First.
 func (img *Image) Part(end segment.Pin) (p *Part, err error) {
 	at := img.list.From(end.ID)
 	if at == len(img.list) || img.list[at].ID != end.ID {
@@ -148,7 +149,11 @@ func (img *Image) Part(end segment.Pin) (p *Part, err error) {
 	}
 	s := img.list[at]
 	p = &Part{File: segment.File{ReaderAt: s, Path: s.Path}, End: end}
-	if p.Header, err = segment.ReadHeader(s, s.Path, s.ID); err != nil {
+	p.Header, err = segment.ReadHeader(s, s.Path, s.ID)
+	if errors.Is(err, segment.ErrUnreadable) && s.LoadHead() == nil { // the log knows the header, or has rebuilt it
+		p.Header, err = s.Header, nil
+	}
+	if err != nil {
 		return nil, err
 	}
 	if p.Header.Salt != end.Salt || p.Header.Log != img.Front.Log {
