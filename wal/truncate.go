@@ -88,6 +88,9 @@ var errPassesDamage = fmt.Errorf("wal: with Options.PassDamage only TruncateFron
 //   - [ErrTruncated]: last is below FirstLSN()-1.
 //   - [ErrNotReady]: record last cannot be read now. Try again later.
 //   - [CorruptError]: record last is damaged.
+//
+// TruncateBack needs record last, the start of the group that it was written in, and the start of its segment. If a
+// bad sector hides one of these, the error is both ErrNotReady and an [UnreadableError].
 func (l *Log) TruncateBack(last LSN) error {
 	if l.refusal != nil {
 		return l.refusal

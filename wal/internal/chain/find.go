@@ -3,6 +3,7 @@ package chain
 import (
 	"errors"
 
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -118,5 +119,25 @@ func (l List) EndAfter(last, first LSN) (segment.Pin, error) {
 	}
 	s := l[at]
 	end, sum, err := s.LocateBy(s.index.Load(), s.End.Load(), last)
+	if errors.Is(err, segment.ErrUnreadable) {
+		end, sum, err = s.locateAround(last, err)
+	}
 	return segment.Pin{ID: s.ID, Salt: s.Header.Salt, Length: end, Durable: end, Chain: sum, Last: last}, err
+}
+
+// locateAround is [segment.File.Locate] past the bad sectors before record last. It needs that record and the header
+// of its group. Otherwise it returns cause.
+func (s *Segment) locateAround(last LSN, cause error) (end int64, chain uint64, err error) {
+	var sc segment.Scanner
+	sc.Start(s.around(new(vfs.Holes)), s.End.Load())
+	sc.Between(s.Base(), 0)
+	for sc.Next() != segment.StepFrame || sc.Frame().LSN < last {
+		if sc.Ended() && !sc.Resume() {
+			return 0, 0, cause
+		}
+	}
+	if _, inGroup := sc.GroupEnd(); !inGroup || sc.Frame().LSN != last {
+		return 0, 0, cause
+	}
+	return sc.Frame().End(), sc.Chain(), nil
 }
