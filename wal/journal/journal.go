@@ -129,7 +129,8 @@ type Journal struct {
 //
 // The errors are those of [wal.Open] and [wal.Log.Records]. On a file system that copies on write, a
 // replay needs space, and may return [wal.ErrNoSpace]. If the journal is missing, and a log below root
-// may need it, the error is [wal.ErrCorrupt]: see Options.AcceptLoss.
+// may need it, the error is [wal.ErrCorrupt]: see Options.AcceptLoss. If a bad sector may hide a record that a log
+// needs, the error is a [wal.UnreadableError].
 func Open(root string, opts *Options) (*Journal, error) {
 	j, err := open(root, *cmp.Or(opts, &Options{}))
 	if err != nil {
@@ -159,7 +160,13 @@ func open(root string, o Options) (j *Journal, err error) {
 	}
 	options := wal.Options{FS: o.FS, MustExist: o.MustExist, SegmentSize: segmentSize, KeepFree: o.KeepFree}
 	owner.Grant(&options, owner.Journals)
-	j.log, err = wal.Open(filepath.Join(j.root, Dir), &options)
+	dir := filepath.Join(j.root, Dir)
+	j.log, err = wal.Open(dir, &options)
+	if errors.Is(err, wal.ErrUnreadable) && lacksOnlyDeadRecords(o.FS, dir) {
+		options.PassDamage = true
+		owner.Grant(&options, owner.Journals|owner.Tool)
+		j.log, err = wal.Open(dir, &options)
+	}
 	if errors.Is(err, wal.ErrOwned) {
 		return nil, fmt.Errorf("%w: %w", wal.ErrCorrupt, err)
 	}

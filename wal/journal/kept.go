@@ -78,6 +78,10 @@ func (j *Journal) keep(t target, cause error) {
 	if errors.Is(cause, fs.ErrNotExist) {
 		err = fmt.Errorf("%w. Put the log back, or give the records up with Journal.Drop or walctl drop on %s", err, filepath.Dir(path))
 	}
+	if vfs.IsUnreadable(cause) { // a write to a part of a page reads that page
+		err = fmt.Errorf("%w: %w: if that lasts, stop the program, replace the file by a copy with zeros for the bytes that cannot be read, "+
+			"as ddrescue makes it, and run walctl repair %s", wal.ErrUnreadable, err, filepath.Dir(path))
+	}
 	j.options.Logger.Error("journal: a segment cannot be written", "err", err)
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -105,6 +109,12 @@ func (j *Journal) keptBelow(dir string) []target {
 	return list
 }
 
+func (j *Journal) allKept() []target {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return slices.Collect(maps.Keys(j.mu.kept.why))
+}
+
 func (j *Journal) whyKept(t target) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -119,7 +129,7 @@ func (j *Journal) checkNotKept(dir string) error {
 	if list := j.keptBelow(dir); len(list) > 0 {
 		return j.whyKept(list[0])
 	}
-	return redo.EachSegment(j.files, dir, func(path string, salt uint64) error {
+	return redo.EachSegment(j.files, dir, j.allKept, func(path string, salt uint64) error {
 		j.mu.Lock()
 		copies := j.mu.kept.withSalt(salt)
 		j.mu.Unlock()

@@ -149,10 +149,10 @@ func checkNew(fsys vfs.FS, root string) error {
 // mostSearched is the number of names at which Open looks. Other logs are checked when they are opened.
 const mostSearched = 10_000
 
-// hasCrashed reports whether the log in dir is neither closed nor open.
+// hasCrashed reports whether the log in dir is neither closed nor open. A bad sector may hide that it was closed.
 func hasCrashed(fsys vfs.FS, dir string) bool {
 	plan, err := recovery.Examine(recovery.Config{FS: fsys, Dir: dir, Live: true})
-	if err != nil || redo.IsAtRest(plan) {
+	if err != nil && !errors.Is(err, wal.ErrUnreadable) || err == nil && redo.IsAtRest(plan) {
 		return false
 	}
 	lock, err := fsys.Lock(filepath.Join(dir, segment.LockName))

@@ -153,7 +153,7 @@ func mayNeedReplay(fsys vfs.FS, dir string) bool {
 		return true
 	}
 	defer log.Close() // it was only read
-	return !redo.IsOrdinary(log) && (log.Meta() != nil || log.Recovery().Tail != recovery.TailClean)
+	return !redo.IsOrdinary(log) && (log.Meta() != nil || redo.HiddenEnd(log) != nil || log.Recovery().Tail != recovery.TailClean)
 }
 
 // lockedWith is a locked directory that also holds the lock of its journal.

@@ -13,6 +13,19 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/redo"
 )
 
+// lacksOnlyDeadRecords reports whether the journal in dir is sound, except for bad sectors with dead records. A log does not open
+// then, since they may hide a newer meta. But a journal never changes its meta.
+func lacksOnlyDeadRecords(fsys vfs.FS, dir string) bool {
+	log, err := wal.Open(dir, &wal.Options{FS: vfs.Journaled{FS: fsys}, ReadOnly: true, PassDamage: true})
+	if err != nil {
+		return false
+	}
+	defer log.Close() // it was only read
+	_, err = new(redo.Writes).Read(redo.LogOf(log), dir, log.FirstLSN())
+	report := log.Recovery()
+	return err == nil && log.Err() == nil && len(report.Passed) == 0 && !report.EndUnknown
+}
+
 // replay writes the records to their segments, and truncates the journal.
 func (j *Journal) replay() error {
 	var writes redo.Writes

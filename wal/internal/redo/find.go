@@ -79,7 +79,7 @@ func CheckWhole(fsys vfs.FS, dir string, roots []string, open Opener) error {
 		if v.waitsFor(dir) {
 			return lacks
 		}
-		err = EachSegment(fsys, dir, func(path string, salt uint64) error {
+		err = EachSegment(fsys, dir, v.writes.Targets, func(path string, salt uint64) error {
 			if v.writesTo(path, salt) != nil {
 				return lacks
 			}
@@ -92,15 +92,16 @@ func CheckWhole(fsys vfs.FS, dir string, roots []string, open Opener) error {
 	return nil
 }
 
-// EachSegment calls visit for each segment in dir that has a sound header, until one call fails.
-func EachSegment(fsys vfs.FS, dir string, visit func(path string, salt uint64) error) error {
+// EachSegment calls visit for each segment in dir that has a sound header, until one call fails. If a header cannot
+// be read, the salt is that of one of the targets, or 0.
+func EachSegment(fsys vfs.FS, dir string, targets func() []Target, visit func(path string, salt uint64) error) error {
 	names, err := fsys.List(dir)
 	for _, name := range names {
 		if _, ok := segment.ParseName(name); !ok {
 			continue
 		}
 		path := filepath.Join(dir, name)
-		salt, err := saltAt(fsys, path)
+		salt, err := saltAt(fsys, path, targets)
 		if errors.Is(err, segment.ErrCorrupt) { // recovery judges that
 			continue
 		}
@@ -114,11 +115,11 @@ func EachSegment(fsys vfs.FS, dir string, visit func(path string, salt uint64) e
 	return err
 }
 
-func saltAt(fsys vfs.FS, path string) (uint64, error) {
+func saltAt(fsys vfs.FS, path string, targets func() []Target) (uint64, error) {
 	file, err := fsys.Open(path, vfs.ReadOnly)
 	if err != nil {
 		return 0, err
 	}
 	defer file.Close() // it was only read
-	return SaltOf(file)
+	return saltAmong(file, path, targets)
 }

@@ -104,6 +104,14 @@ func (j *Journals) find(dir string) *view {
 	return nil
 }
 
+// targetsIn returns the segments that have writes in the journal of v now.
+func (j *Journals) targetsIn(v *view) []Target {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.err = cmp.Or(j.err, v.refresh())
+	return v.writes.Targets()
+}
+
 type overlayFS struct {
 	vfs.FS
 	journals *Journals
@@ -129,7 +137,11 @@ func (o overlayFS) Open(name string, mode vfs.Mode) (vfs.File, error) {
 	if v.used.Load() {
 		time.Sleep(lookEvery) // so reads see all that was acknowledged before this call
 	}
-	salt, err := SaltOf(f)
+	salt, err := saltAmong(f, path, func() []Target { return o.journals.targetsIn(v) })
+	if errors.Is(err, segment.ErrUnreadable) { // the caller may do without the header, and would miss the journal's bytes
+		_ = f.Close() // it was only read
+		return nil, err
+	}
 	if err != nil { // the caller meets that error too
 		return f, nil
 	}

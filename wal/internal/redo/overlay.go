@@ -36,7 +36,7 @@ func (f *overlay) ReadAt(p []byte, off int64) (n int, err error) {
 	writes, size := f.writes(off, end)
 	for {
 		if n, err = f.File.ReadAt(p, off); err != nil && err != io.EOF {
-			return n, err
+			return 0, err // the bytes before the error lack the writes
 		} else if !slices.ContainsFunc(writes, func(w pending) bool { return f.mayBeAhead(w, Extent{off, p[:n]}) }) {
 			break
 		}

@@ -68,28 +68,69 @@ func (t Target) IsAt(fsys vfs.FS, root, path string) bool {
 	if vfs.RealPath(fsys, was) == vfs.RealPath(fsys, path) {
 		return true
 	}
-	salt, err := saltAt(fsys, was)
+	salt, err := saltAt(fsys, was, func() []Target { return []Target{t} })
 	return errors.Is(err, fs.ErrNotExist) || err == nil && salt != t.Salt
 }
 
 // IsIn reports whether file is the segment t. A file with a damaged header counts, since a repair may save it.
+// If the header cannot be read, the opening group must be that of t, or missing. Otherwise the error is that of the header.
 func (t Target) IsIn(file io.ReaderAt) (bool, error) {
 	salt, err := SaltOf(file)
-	if errors.Is(err, segment.ErrCorrupt) {
+	if errors.Is(err, segment.ErrCorrupt) || vfs.IsUnreadable(err) && (t.opens(file) || isUnopened(file)) {
 		return true, nil
 	}
 	return salt == t.Salt, err
 }
 
+// opens reports whether the opening group in file is that of t.
+func (t Target) opens(file io.ReaderAt) bool {
+	id, _ := segment.ParseName(filepath.Base(t.Name))
+	s := segment.File{ReaderAt: file}
+	return s.RebuildHeader(segment.LogID{}, id, t.Salt, math.MaxInt64)
+}
+
+// isUnopened reports whether the segment in file has no opening group, so that no write can destroy a record.
+func isUnopened(file io.ReaderAt) bool {
+	var group [segment.GroupHeaderSize]byte
+	_, err := file.ReadAt(group[:], segment.HeaderSize)
+	return err == nil && group == [len(group)]byte{}
+}
+
 // SaltOf returns the salt in the header of a segment.
 func SaltOf(file io.ReaderAt) (uint64, error) {
 	b := make([]byte, segment.HeaderSize)
-	n, err := file.ReadAt(b, 0)
+	n, holes, err := vfs.ReadAround(file, b, 0)
 	if err != nil && err != io.EOF {
 		return 0, err
 	}
 	h, err := segment.DecodeHeader(b[:n], "")
+	if holes != nil && errors.Is(err, segment.ErrCorrupt) {
+		return 0, holes[0].Err
+	}
 	return h.Salt, err
+}
+
+// saltAmong is SaltOf for the segment at path. If the header cannot be read, it tries the salts of the targets.
+// It returns 0 if the file is none of them.
+func saltAmong(file io.ReaderAt, path string, targets func() []Target) (uint64, error) {
+	salt, cause := SaltOf(file)
+	if !vfs.IsUnreadable(cause) {
+		return salt, cause
+	}
+	var unknown error
+	for _, t := range targets() {
+		if filepath.Base(t.Name) != filepath.Base(path) {
+			continue
+		}
+		isAtPath := strings.HasSuffix(filepath.ToSlash(path), "/"+t.Name)
+		if t.opens(file) || isAtPath && isUnopened(file) {
+			return t.Salt, nil
+		}
+		if isAtPath {
+			unknown = &segment.UnreadableError{Path: path, Err: cause}
+		}
+	}
+	return 0, unknown
 }
 
 // Extent is adjacent bytes of a segment.

@@ -23,6 +23,7 @@ type Log struct {
 type state interface {
 	Bounds() (first, last segment.LSN)
 	Meta() []byte
+	Err() error
 	Close() error
 }
 
@@ -85,7 +86,15 @@ func openView(fsys vfs.FS, root string, open Opener) (*view, error) {
 func IsOrdinary(log state) bool {
 	_, last := log.Bounds() // before the meta, since a first record may arrive in between
 	meta := log.Meta()
-	return !IsJournal(meta) && (meta != nil || last > 0)
+	return !IsJournal(meta) && (meta != nil || last > 0 && HiddenEnd(log) == nil)
+}
+
+// HiddenEnd returns the error for a bad sector that may hide records or the meta of a read-only log, or nil.
+func HiddenEnd(log state) error {
+	if err := log.Err(); errors.Is(err, segment.ErrUnreadable) {
+		return err
+	}
+	return nil
 }
 
 // remainsAreOrdinary is IsOrdinary for a log that cannot be opened. Its first readable meta or record decides.
@@ -113,8 +122,11 @@ func (v *view) refresh() (err error) {
 			v.first = first
 			v.next = first
 		}
-		if v.next > last || IsOrdinary(v.log) {
+		if IsOrdinary(v.log) {
 			return nil
+		}
+		if v.next > last || v.log.Meta() == nil {
+			return HiddenEnd(v.log)
 		}
 		v.used.Store(true)
 		v.next, err = v.writes.Read(*v.log, filepath.Join(v.root, Dir), v.next)
