@@ -90,7 +90,8 @@ func (s *Storage) Term(index uint64) (uint64, error) {
 // exceed maxSize bytes as protocol buffers. It returns the first entry whatever its size.
 //
 // The error is raft.ErrCompacted if lo is below FirstIndex(), and raft.ErrUnavailable if hi-1 is
-// above LastIndex(). Other errors wrap those of [wal.Log.Read], such as [wal.ErrCorrupt].
+// above LastIndex(). Other errors wrap those of [wal.Log.Read], such as [wal.ErrCorrupt] and
+// [wal.ErrUnreadable].
 func (s *Storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	st, err := s.durable()
 	switch {

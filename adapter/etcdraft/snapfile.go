@@ -110,7 +110,7 @@ func (s snapshots) write(snap *pb.Snapshot) error {
 
 // ReadSnapshot reads and verifies a snapshot of the storage in dir, and changes nothing. It is for
 // tools that open the log read-only: [DecodeMeta] has the index. If the file is damaged or missing,
-// the error is [wal.ErrCorrupt]. A running node removes the file when it has a newer snapshot.
+// the error is [wal.ErrCorrupt]. At a bad sector it is [wal.ErrUnreadable]. A running node removes the file when it has a newer snapshot.
 // ReadSnapshot does not read the snapshots of [Groups].
 func ReadSnapshot(on files.FS, dir string, index uint64) (*pb.Snapshot, error) {
 	return ReadEncodedSnapshot(on, dir, index, nil)
@@ -147,6 +147,10 @@ func (s snapshots) read(index uint64) (*pb.Snapshot, error) {
 func (s snapshots) readStored(index uint64) (m *pb.SnapshotMetadata, head, data []byte, err error) {
 	path := s.path(index)
 	file, err := s.fs.ReadFile(path)
+	if failed := new(fs.PathError); errors.As(err, &failed) && failed.Op == "read" {
+		return nil, nil, nil, fmt.Errorf("%w: %w: if that lasts, call CreateSnapshot with a later index. "+
+			"If the node cannot start, copy that file from a checkpoint, or let the node join under a new id", wal.ErrUnreadable, err)
+	}
 	if err != nil {
 		return nil, nil, nil, corruptIfMissing(err)
 	}

@@ -15,8 +15,8 @@ import (
 //
 // If the file is damaged or missing, the error is [wal.ErrCorrupt]. If the codec does not fit it, the
 // error is [wal.ErrKey] or [wal.ErrCodec]. If it cannot be read for another reason, the error is
-// raft.ErrSnapshotTemporarilyUnavailable, and raft tries again later. Options.Log.Logger then gets the
-// cause.
+// raft.ErrSnapshotTemporarilyUnavailable, and raft tries again later. Options.Log.Logger, or else
+// slog.Default, then gets the cause and the remedy.
 func (s *Storage) Snapshot() (*pb.Snapshot, error) {
 	st, err := s.durable()
 	if err != nil {
@@ -31,13 +31,16 @@ func (s *Storage) Snapshot() (*pb.Snapshot, error) {
 	snap, err := s.snapshots.read(st.snapshot)
 	switch now, _ := s.durable(); {
 	case err == nil:
+		s.unread.Store(0)
 		return snap, nil
 	case now.snapshot != st.snapshot: // a newer one has replaced the file
 		return s.Snapshot()
 	case errors.Is(err, wal.ErrCorrupt), errors.Is(err, wal.ErrKey), errors.Is(err, wal.ErrCodec):
 		return nil, fmt.Errorf("etcdraft: %w", err)
 	}
-	s.logger.Error("etcdraft: the snapshot cannot be read", "err", err)
+	if told := s.unread.Swap(st.snapshot); told != st.snapshot { // raft asks at each heartbeat
+		s.logger.Error("etcdraft: the snapshot cannot be read", "err", err)
+	}
 	return nil, raft.ErrSnapshotTemporarilyUnavailable
 }
 

@@ -133,6 +133,8 @@ type Storage struct {
 	// maintenance lets one CreateSnapshot, Compact or Close run at a time. Take it before mu.
 	maintenance turn
 
+	unread atomic.Uint64 // the snapshot that the logger has been told cannot be read; 0: none
+
 	campaign atomic.Pointer[Pending] // the save that Appender.Append waits for; nil: there is none
 
 	// Nobody holds mu during I/O.
@@ -234,7 +236,7 @@ func newStorage(log *wal.Log, in home, dir string, o *Options) *Storage {
 		snapshots:   o.snapshots(dir),
 		format:      o.Format,
 		limits:      limitsOf(&o.Log),
-		logger:      cmp.Or(o.Log.Logger, slog.New(slog.DiscardHandler)),
+		logger:      cmp.Or(o.Log.Logger, slog.Default()),
 		notify:      o.Notify,
 		spawn:       o.Go,
 		retry:       o.Retry,

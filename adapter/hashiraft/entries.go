@@ -36,8 +36,8 @@ func (s *Store) LastIndex() (_ uint64, err error) {
 // caller. AppendedAt is the stored instant, in the local time zone.
 //
 // If the store has no such entry, the error is raft.ErrLogNotFound itself. If the entry is damaged,
-// it is a [wal.CorruptError]. After an error, *entry is unchanged. For an exception after a snapshot,
-// see Snapshots in the package comment.
+// it is a [wal.CorruptError], and at a bad sector a [wal.UnreadableError]. After an error, *entry is
+// unchanged. For an exception after a snapshot, see Snapshots in the package comment.
 func (s *Store) GetLog(index uint64, entry *raft.Log) error {
 	if entry == nil {
 		return fmt.Errorf("hashiraft: get entry %d: the destination is nil", index)
