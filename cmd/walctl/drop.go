@@ -58,7 +58,7 @@ lags, also run "walctl archive" first, or the archive gets a gap.`,
 			}
 			dropped, err := t.outside.Drop(args[0])
 			if err != nil {
-				return exitError, fmt.Errorf("drop: %w", err)
+				return exitError, fmt.Errorf("drop: %w", againWithSpace(err))
 			}
 			return exitSound, t.out.put(dropLine{Dir: args[0], Dropped: dropped})
 		}

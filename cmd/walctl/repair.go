@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/repair"
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 var repairCommand = command{
@@ -26,10 +27,10 @@ repair changes nothing else, and no program may have the log open. It first save
 the bytes that it writes over in a file .repaired-TIME in DIR, which the log ignores.
 
 With -from, repair also takes damaged or unreadable groups, the end of a file that was cut
-short, and missing segments from COPY. That is a backup, a restored archive or any other copy of the
-log. The log gets only its own bytes back, and no record that a truncation has dropped.
-So -from is safe for a raft node. It needs no key, and never changes COPY. If COPY does
-not help, repair says why. You can then run it again with another copy.
+short, and missing segments from COPY. That is a backup, a restored archive or any other
+copy of the log. The log gets only its own bytes back, and no record that a truncation has
+dropped. So -from is safe for a raft node. It needs no key, and never changes COPY. If COPY
+does not help, repair says why. You can then run it again with another copy.
 If repair is interrupted, run it again too. -from has these limits:
 
   - If FRONT is lost, or nothing is left of the newest segment, COPY cannot help.
@@ -113,7 +114,7 @@ func runRepair(ctx context.Context, out printer, log content.Log, o repair.Optio
 	o.OnLeft = func(l repair.Left) error { return out.put(leftLine(l)) }
 	result, err := repair.Run(ctx, log, o)
 	if err != nil {
-		return exitError, err
+		return exitError, againWithSpace(err)
 	}
 	exit := exitCorrupt
 	switch {
@@ -123,6 +124,14 @@ func runRepair(ctx context.Context, out printer, log content.Log, o repair.Optio
 		exit = exitSound
 	}
 	return exit, out.put(repairedLine(result))
+}
+
+// againWithSpace adds the remedy to the error of a command that can be repeated.
+func againWithSpace(err error) error {
+	if vfs.IsNoSpace(err) {
+		return fmt.Errorf("%w: free space on that disk, and run this command again", err)
+	}
+	return err
 }
 
 type repairLine repair.Change

@@ -436,7 +436,7 @@ func TestRepairOfABadSectorOnAFullDiskSaysWhatItNeeds(t *testing.T) {
 		disk := memfs.NewCrashFrom(mem, 512)
 		disk.SetLimit(disk.Used() + page)
 		fsys := s.on(disk)
-		answers(t, fsys, "repair -accept-loss 19-23 log", exitError, "needs 20112 bytes: free that much")
+		answers(t, fsys, "repair -accept-loss 19-23 log", exitError, "needs 20112 bytes")
 		require.Equal(t, names, must(disk.List(dir)))
 		disk.SetLimit(disk.Used() + 20112 + page)
 		answers(t, fsys, "repair -accept-loss 19-23 log", exitSound, "")

@@ -41,7 +41,7 @@ func (d *Dir) Replace(path string) error {
 	}
 	_ = d.Remove(temp) // or the next repair does
 	if vfs.IsNoSpace(err) {
-		return fmt.Errorf("a new %s needs %d bytes: free that much, and run this command again: %w", path, info.Size, err)
+		return fmt.Errorf("a new %s needs %d bytes: %w", path, info.Size, err)
 	}
 	return err
 }

@@ -80,6 +80,15 @@ func (r *repairer) giveUp(ctx context.Context) (Result, error) {
 	return result, err
 }
 
+// lacksOnlyMark reports whether an earlier run has given up records, and has then failed, as on a full disk.
+func (r *repairer) lacksOnlyMark() bool {
+	if !r.log.Has(archivefile.GivingUp) {
+		return false
+	}
+	plan, err := recovery.Examine(recovery.Config{FS: r.log.FS, Dir: r.log.Path, Full: !r.isSet})
+	return err == nil && plan.Refusal() == nil
+}
+
 // markDependents marks the logs that lose records together with this one. It returns those that had no mark, also
 // after an error.
 func (r *repairer) markDependents(k *kind.Kind) (marked []string, err error) {

@@ -108,6 +108,11 @@ func (r *repairer) conclude(ctx context.Context, done *target) (Result, error) {
 	ends := o.AcceptLoss != "" && !o.keepsLater()
 	resumes := o.keepsLater() && !sectors.found
 	switch {
+	case (ends && o.Stream == "" || o.AcceptLostChanges) && !sectors.found && r.lacksOnlyMark():
+		if err := r.log.MarkRestored(); err != nil {
+			return Result{}, err
+		}
+		ends = false
 	case sectors.left != nil:
 		return *sectors.left, nil
 	case sectors.replaced && o.DryRun:
