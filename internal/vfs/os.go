@@ -250,8 +250,15 @@ func (f *osFile) named(err error) error {
 	return err
 }
 
+// ReadAt implements [File]. After an error of the disk it tries once more, so that a bad sector fails only its own page.
 func (f *osFile) ReadAt(p []byte, off int64) (int, error) {
 	n, err := f.File.ReadAt(p, off)
+	if err != nil && IsUnreadable(err) {
+		f.splitCache(off+int64(n), off+int64(len(p)))
+		var more int
+		more, err = f.File.ReadAt(p[n:], off+int64(n))
+		n += more
+	}
 	return n, f.named(err)
 }
 

@@ -243,6 +243,16 @@ func (f *osFile) Forget(off, end int64) {
 	_ = f.control("fadvise", func(fd uintptr) error { return unix.Fadvise(int(fd), off, end-off, unix.FADV_DONTNEED) })
 }
 
+// largestFolio is the most bytes that the page cache reads as one unit, on a system with pages of 4 KiB.
+const largestFolio = 2 << 20
+
+// splitCache makes the next read from off to end take single pages. Readahead makes large folios, and one bad
+// sector fails a whole folio. So splitCache drops these, and turns off readahead for this descriptor.
+func (f *osFile) splitCache(off, end int64) {
+	f.Forget(off/largestFolio*largestFolio, (end+largestFolio-1)/largestFolio*largestFolio)
+	_ = f.control("fadvise", func(fd uintptr) error { return unix.Fadvise(int(fd), 0, 0, unix.FADV_RANDOM) })
+}
+
 // InPlace is true on ext4 and XFS. It ignores blocks that the file shares with a copy.
 func (f *osFile) InPlace() bool { return f.marksExtents() }
 

@@ -31,6 +31,9 @@ func (f *osFile) Spare(int64) error { return errors.ErrUnsupported }
 // Forget does nothing: there is no such call.
 func (f *osFile) Forget(int64, int64) {}
 
+// splitCache does nothing: there is no such call.
+func (f *osFile) splitCache(int64, int64) {}
+
 // InPlace is false: APFS does not write in place, and the others were not measured.
 func (f *osFile) InPlace() bool { return false }
 

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/hanwen/go-fuse/v2/fs"
@@ -66,13 +67,16 @@ func New(t *testing.T, system string) *Disk {
 // extent matches a line of filefrag -e, with the first and last block in the file, and the first one on the device.
 var extent = regexp.MustCompile(`(?m)^\s*\d+:\s*(\d+)\.\.\s*(\d+):\s*(\d+)\.\.`)
 
-// Spoil makes the sector bad that has this byte of the file, and calls [Disk.Restart].
+// Spoil makes the sector bad that has this byte of the file, checks that, and calls [Disk.Restart].
 func (d *Disk) Spoil(name string, off int64) {
 	d.t.Helper()
 	sector := off / SectorSize
 	for _, m := range extent.FindAllStringSubmatch(d.run("filefrag", "-s", "-e", "-b"+strconv.Itoa(SectorSize), name), -1) {
 		if first, last := d.number(m[1]), d.number(m[2]); first <= sector && sector <= last {
 			d.image.spoil((d.number(m[3]) + sector - first) * SectorSize)
+			d.Restart()
+			_, err := os.ReadFile(name)
+			require.ErrorIs(d.t, err, syscall.EIO, "has the file written to that sector?")
 			d.Restart()
 			return
 		}
