@@ -26,6 +26,7 @@ import (
 	"github.com/tidemark/tidemark/adapter/pebblewal"
 	tidwall "github.com/tidemark/tidemark/adapter/tidwall"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
 )
 
 // This file has the programs on the adapters.
@@ -34,6 +35,7 @@ import (
 type etcd struct {
 	nodes map[string]*etcdraft.Storage
 	close func() error
+	set   *streams.Set // of the groups
 }
 
 func openEtcd(s start) (program, error) {
@@ -41,7 +43,7 @@ func openEtcd(s start) (program, error) {
 	if err != nil {
 		return nil, err
 	}
-	return etcd{map[string]*etcdraft.Storage{"": node}, node.Close}, nil
+	return etcd{map[string]*etcdraft.Storage{"": node}, node.Close, nil}, nil
 }
 
 func openGroups(s start) (program, error) {
@@ -55,7 +57,7 @@ func openGroups(s start) (program, error) {
 	if len(groups.Set().Streams()) == 0 {
 		err = groups.Create(s.streams...)
 	}
-	p := etcd{map[string]*etcdraft.Storage{}, groups.Close}
+	p := etcd{map[string]*etcdraft.Storage{}, groups.Close, groups.Set()}
 	for _, name := range s.streams {
 		if err == nil {
 			p.nodes[name], err = groups.Storage(name)
@@ -120,6 +122,13 @@ func (p etcd) read(s *state) error {
 		}
 	}
 	return nil
+}
+
+func (p etcd) trouble() error {
+	if p.set == nil {
+		return nil
+	}
+	return p.set.Stats().ReclaimErr
 }
 
 func (p etcd) Close() error { return p.close() }
@@ -276,10 +285,16 @@ func (p collector) read(s *state) error {
 			s.found(record{n: n}, lsns[n], data, err)
 		}
 	}
-	for _, line := range p.errors.All() {
-		s.damaged(fmt.Errorf("%s %v", line.Message, line.ContextMap()))
-	}
+	s.damaged(p.trouble())
 	return nil
+}
+
+// trouble returns the errors in the collector's log.
+func (p collector) trouble() (err error) {
+	for _, line := range p.errors.All() {
+		err = errors.Join(err, fmt.Errorf("%s %v", line.Message, line.ContextMap()))
+	}
+	return err
 }
 
 // lsns says where the items are. Only those of the undamaged log matter.

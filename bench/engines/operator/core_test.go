@@ -71,6 +71,30 @@ func (p plain) read(s *state) error {
 	return nil
 }
 
+// grouped writes the records of a round as one group, which may begin before a sector and end after it.
+type grouped struct {
+	plain
+	waiting []record
+}
+
+func openGrouped(s start) (program, error) {
+	l, err := wal.Open(s.dir, &s.log)
+	return &grouped{plain: plain{l, s.streams[0]}}, err
+}
+
+func (p *grouped) add(r record) (err error) {
+	p.waiting = append(p.waiting, r)
+	if len(p.waiting) < perRound {
+		return nil
+	}
+	for _, r := range p.waiting {
+		_, queued := p.AppendAsync(r.data())
+		err = errors.Join(err, queued)
+	}
+	p.waiting = nil
+	return errors.Join(err, p.Sync())
+}
+
 // journaled is the directory of the log below a journal.
 const journaled = "east"
 
@@ -204,8 +228,12 @@ type onMachine[S interface{ report(*state, string) }] struct {
 	stream string
 }
 
-func openMachine(s start) (program, error) {
-	m, err := machine.Open(s.dir, func() *history { return new(history) }, &machine.Options{Log: s.log, ChunkSize: 1 << 10, Reserve: -1})
+func openMachine(s start) (program, error) { return openMachineWith(s, -1) }
+
+func openReserving(s start) (program, error) { return openMachineWith(s, 0) }
+
+func openMachineWith(s start, reserve int64) (program, error) {
+	m, err := machine.Open(s.dir, func() *history { return new(history) }, &machine.Options{Log: s.log, ChunkSize: 1 << 10, Reserve: reserve})
 	return onMachine[*history]{Machine: m}, err
 }
 
@@ -249,6 +277,8 @@ func openShard(s start) (program, error) {
 func (p shard) trim(before uint64) error {
 	return errors.Join(p.program.trim(before), p.set.Reclaim(context.Background()))
 }
+
+func (p shard) trouble() error { return p.set.Stats().ReclaimErr }
 
 func (p shard) Close() error { return errors.Join(p.program.Close(), p.set.Close()) }
 
@@ -333,9 +363,26 @@ func (p outbox) add(r record) error {
 
 func (p outbox) setMeta(uint64) error { return nil }
 
+// next passes the unreadable items, and leaves them pending. They come again when no other item is left.
+func (p outbox) next(unreadable func(error)) (queue.Item, bool, error) {
+	for range perStream {
+		item, ok, err := p.consumer.TryNext()
+		if !errors.Is(err, wal.ErrUnreadable) {
+			return item, ok, err
+		}
+		unreadable(err)
+	}
+	return queue.Item{}, false, nil
+}
+
+func (p outbox) trouble() error {
+	stats, err := p.Stats()
+	return errors.Join(err, stats.Consumers[0].ReadErr)
+}
+
 func (p outbox) trim(before uint64) error {
 	for {
-		item, ok, err := p.consumer.TryNext()
+		item, ok, err := p.next(func(error) {}) // the statistics have it too
 		if err != nil || !ok {
 			return errors.Join(err, errors.New("the queue has no item"))
 		}
@@ -347,14 +394,8 @@ func (p outbox) trim(before uint64) error {
 
 func (p outbox) read(s *state) error {
 	s.metas[""] = perStream + 1
-	tries := 0
 	for {
-		item, ok, err := p.consumer.TryNext()
-		if errors.Is(err, wal.ErrUnreadable) && tries < perStream {
-			s.damaged(err)
-			tries++
-			continue
-		}
+		item, ok, err := p.next(s.damaged)
 		if err != nil {
 			return err
 		}

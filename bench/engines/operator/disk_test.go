@@ -28,7 +28,7 @@ const listVariable = "OPERATOR_BAD_SECTORS"
 
 // detours send the reads to testdata/badsector.go.
 var detours = []struct{ file, old, new string }{
-	{"os.go", "f.File.ReadAt(p, off)", "f.readBesideSector(p, off)"},
+	{"os.go", "f.File.ReadAt(", "f.readBesideSector("},
 	{"os_notwindows.go", "os.ReadFile(name)", "readFileBesideSector(name)"},
 	// All logs share this timer. In a bubble of synctest, it must not touch the files of another one.
 	{"pool.go", "time.AfterFunc(idleFor, d.closeIdle)", ""},
@@ -95,10 +95,10 @@ func writeOverlay(dir string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if n := strings.Count(string(text), d.old); n != 1 {
-			return "", fmt.Errorf("%s has %q %d times, want once: change detours", original, d.old, n)
+		if !strings.Contains(string(text), d.old) {
+			return "", fmt.Errorf("%s lacks %q: change detours", original, d.old)
 		}
-		if err := os.WriteFile(patched, []byte(strings.Replace(string(text), d.old, d.new, 1)), 0o600); err != nil {
+		if err := os.WriteFile(patched, []byte(strings.ReplaceAll(string(text), d.old, d.new)), 0o600); err != nil {
 			return "", err
 		}
 		overlay.Replace[original] = patched

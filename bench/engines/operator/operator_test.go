@@ -24,7 +24,7 @@ import (
 var (
 	seed  = flag.Uint64("seed", 1, "chooses the sample of the damages")
 	only  = flag.String("damage", "", "try all damages whose names match this `regexp`, and no others")
-	trace = flag.Bool("trace", false, "print the output of each command, and that of each violation")
+	trace = flag.Bool("transcript", false, "print the output of each command, and that of each violation")
 )
 
 // minRemedies is the least number of remedies in a whole run. With fewer, the operator no longer understands walctl.
@@ -96,7 +96,11 @@ func tryRow(t *testing.T, row string) (n tally) {
 		for _, f := range fixturesOf(t, o) {
 			r := newRig(t, f.owner)
 			violations = append(violations, undamaged(r, f)...)
-			for _, i := range append(sample(t, f.incidents(), 2), sample(t, f.sectors(r), 1)...) {
+			incidents := sample(t, f.sectors(r), 1)
+			if !o.onlySectors {
+				incidents = append(incidents, sample(t, f.incidents(), 2)...)
+			}
+			for _, i := range incidents {
 				op := operator{rig: r, judge: &judge{incident: i, reader: r}, tried: map[string]bool{}}
 				op.obey(i.damaged)
 				if *trace {
@@ -106,6 +110,9 @@ func tryRow(t *testing.T, row string) (n tally) {
 				violations = append(violations, op.violations...)
 			}
 		}
+	}
+	if n.incidents == 0 {
+		return n
 	}
 	t.Logf("%s: %d damages, %d remedies, %d of them with exit code 0, %d violations", row, n.incidents, n.remedies, n.succeeded, len(violations))
 	t.Logf("%s: %d bad sectors, %d stop a start, %d more cost records", row, n.places, n.refused, n.costly)

@@ -17,14 +17,16 @@ type owner struct {
 	log  string // the directory that gets the damage; a pattern of path.Match
 	open func(s start) (program, error)
 
-	streams   []string // walctl's names for the sequences of records; nil: the records are those of the log
-	encrypted bool
-	votes     bool   // its meta is a term and a vote
-	consent   string // the option without which it may refuse a repaired log
+	streams     []string // walctl's names for the sequences of records; nil: the records are those of the log
+	encrypted   bool
+	onlySectors bool   // it differs from another owner only in where its bytes are
+	votes       bool   // its meta is a term and a vote
+	consent     string // the option without which it may refuse a repaired log
 }
 
 var owners = []owner{
 	{row: "plain", name: "log", log: dataDir, open: openPlain},
+	{row: "plain", name: "grouped", log: dataDir, open: openGrouped, onlySectors: true},
 	{row: "plain", name: "below-journal", log: dataDir + "/" + journaled, open: openJournaled},
 	{row: "journal", name: "own-log", log: dataDir + "/journal", open: openJournaled, streams: []string{journaled}, consent: "AcceptLoss"},
 	{row: "set", name: "streams", log: dataDir, open: openStreams, streams: []string{"a", "b"}},
@@ -34,8 +36,10 @@ var owners = []owner{
 	{row: "set", name: "groups", log: dataDir, open: openGroups, streams: []string{"a", "b"}, votes: true, consent: acceptRestored},
 	{row: "machine", name: "snapshot", log: dataDir, open: openMachine},
 	{row: "machine", name: "encrypted", log: dataDir, open: openMachine, encrypted: true},
+	{row: "machine", name: "reserve", log: dataDir, open: openReserving, onlySectors: true},
 	{row: "machine", name: "store", log: dataDir + "/log", open: openStore},
 	{row: "queue", name: "outbox", log: dataDir, open: openQueue},
+	{row: "queue", name: "encrypted", log: dataDir, open: openQueue, encrypted: true, onlySectors: true},
 	{row: "etcdraft", name: "node", log: dataDir, open: openEtcd, votes: true, consent: acceptRestored},
 	{row: "hashiraft", name: "node", log: dataDir, open: openHashi, votes: true, consent: acceptRestored},
 	{row: "hashiraft", name: "encrypted", log: dataDir, open: openHashi, votes: true, consent: acceptRestored, encrypted: true},

@@ -25,7 +25,7 @@ const (
 	limitsHold     rule = "j: DropOldest holds its limit"
 )
 
-// excuse returns why the owner may refuse to start, or "". These are all exemptions for a bad sector.
+// excuse returns why the owner may refuse to start, or "". It and mayHide have all exemptions for a bad sector.
 func (i incident) excuse() string {
 	policy := i.kind().OnDamage
 	switch {
@@ -39,6 +39,12 @@ func (i incident) excuse() string {
 		return "a raft node needs its snapshot"
 	}
 	return ""
+}
+
+// mayHide reports whether a running owner may lack the record. Without a seal, only the opening of the next segment says that
+// no truncation has dropped the last records. With PassDamage, the owner takes that risk.
+func (i incident) mayHide(r record) bool {
+	return i.sector.records[r] || i.sector.unconfirmed[r] && i.kind().OnDamage != kind.Passes
 }
 
 func (o owner) kind() *kind.Kind {
@@ -66,7 +72,7 @@ func (j *judge) startBesideSector(c course) {
 	if !opens && j.excuse() == "" {
 		j.broken(ownerOpens, c, "the owner %v", j.plain)
 	}
-	if lacks := j.others(j.plain.lacks(j.truth, j.truth)); opens && lacks != nil {
+	if lacks := slices.DeleteFunc(j.plain.lacks(j.truth, j.truth), j.mayHide); opens && len(lacks) > 0 {
 		j.broken(costsItsOwn, c, "the owner %v, and lacks %s", j.plain, spans(lacks))
 	}
 	if opens && !maps.Equal(j.plain.metas, j.want.metas) && j.row != "queue" { // a queue's is its first readable item
@@ -80,19 +86,13 @@ func (j *judge) startBesideSector(c course) {
 			j.broken(errorsAreLoud, c, "the owner %v", j.plain)
 		}
 	}
-	if opens == saysRefused(c.last().text) {
+	isRight := opens != refused.MatchString(c.last().text)
+	if undecided.MatchString(c.last().text) {
+		isRight = j.truth.saved != 0 || j.kind().OnDamage == kind.Salvages // walctl reads neither a store nor Pebble's tables
+	}
+	if !isRight {
 		j.broken(verifyKnows, c, "the owner %v", j.plain)
 	}
-}
-
-// others returns those of the records that are not in the sector.
-func (j *judge) others(records []record) (others []record) {
-	for _, r := range records {
-		if !j.sector.records[r] {
-			others = append(others, r)
-		}
-	}
-	return others
 }
 
 func (j *judge) isLoud(err error) bool {
@@ -107,7 +107,7 @@ func (j *judge) repairs(c course) {
 		return !isBad && r.refusal == nil && !errors.Is(r.damage, wal.ErrUnreadable)
 	}
 	mends := func(r outcome) bool {
-		return isWorking(r) && !r.usesBackup() && !slices.ContainsFunc(j.others(r.lacks(j.truth, j.truth)), j.mustSurvive)
+		return isWorking(r) && !r.usesBackup() && !slices.ContainsFunc(r.lacks(j.truth, j.truth), j.mustSurvive)
 	}
 	refills := func(r outcome) bool {
 		return isWorking(r) && r.damage == nil && r.lacks(j.truth, j.truth) == nil && maps.Equal(r.metas, j.truth.metas)
@@ -128,18 +128,8 @@ func (j *judge) needsBackup() bool {
 	return j.plain.refusal != nil && (j.sector.hasLive && j.kind().OnDamage != kind.Passes && j.kind().OnDamage != kind.Opens || !isSegment(j.path))
 }
 
-// mustSurvive reports whether a repair must keep a record outside the sector. A log that does not open with a gap ends there.
-func (j *judge) mustSurvive(r record) bool {
-	if j.plain.refusal == nil || j.kind().OnDamage == kind.Passes {
-		return true
-	}
-	for lost := range j.sector.records {
-		if lost.n < r.n {
-			return false
-		}
-	}
-	return true
-}
+// mustSurvive reports whether a repair must keep the record.
+func (j *judge) mustSurvive(r record) bool { return !j.sector.records[r] }
 
 // slack is the number of bytes that a bad sector may add to the files without a reason: two segments.
 const slack = 32 << 10
@@ -165,7 +155,12 @@ func (j *judge) shift(c course, w workload) {
 		want.records = maps.Clone(want.records)
 		maps.DeleteFunc(want.records, func(r record, _ wal.LSN) bool { return r.n <= (rounds+w.rounds-1)*perRound })
 	}
-	if lacks := j.others(got.seen.lacks(want, want)); lacks != nil {
+	lacks := slices.DeleteFunc(got.seen.lacks(want, want), j.mayHide)
+	if len(lacks) > 0 {
+		written := j.after(j.reader, got.files)
+		lacks = slices.DeleteFunc(lacks, func(r record) bool { return written[r] })
+	}
+	if len(lacks) > 0 {
 		j.broken(workGoesOn, c, "%s: the owner %v, and lacks %s", w.name, got.seen, spans(lacks))
 	}
 	healed := j.reader.open(got.files.healed(), start{})

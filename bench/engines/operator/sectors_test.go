@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/stretchr/testify/require"
 
@@ -26,19 +27,22 @@ type sector struct {
 	hasLive bool            // it has a part of a record that the log has not truncated
 	records map[record]bool // of the history, in those
 
+	unconfirmed map[record]bool // those of an unsealed segment, if the sector has the opening of the next one
+
 	isAtEnd    bool // nothing after it proves where the log ends
 	mayBeMeta  bool // no meta after it proves that it lacks the newest one
 	isInBackup bool // the backup has all that the log has there
 }
 
-// sectors returns an incident for each page of each file. Of the zeros at the end, it takes the first two pages and the last one.
+// sectors returns an incident for each page of each file. Of a run of zeros, it takes two pages, and the file's last.
 func (f *fixture) sectors(r *rig) (all []incident) {
 	labels := f.labels(r)
 	for _, name := range f.files.in(f.log) {
 		bad := file{f, name}
-		size, used := len(f.files[name]), bad.used()
-		for off := 0; off < size; off += pageSize {
-			if off < used+2*pageSize || off+pageSize >= size {
+		content := f.files[name]
+		for off := 0; off < len(content); off += pageSize {
+			end := min(off+pageSize, len(content))
+			if off < 2*pageSize || end == len(content) || strings.Trim(content[off-2*pageSize:end], "\x00") != "" {
 				d := damage{name: fmt.Sprint("sector-", off/pageSize)}
 				all = append(all, incident{bad, d, f.files.withBadSector(name, off), bad.sectorAt(int64(off), labels)})
 			}
@@ -47,8 +51,17 @@ func (f *fixture) sectors(r *rig) (all []incident) {
 	return all
 }
 
+// after returns the records that the sector has in later files. The owner may have written to it, or reused its file.
+func (i incident) after(r *rig, files tree) map[record]bool {
+	later := &fixture{owner: i.owner, files: files}
+	for name := range files.badSectors() {
+		return file{later, name}.sectorAt(i.sector.off, later.labels(r)).records
+	}
+	return nil
+}
+
 func (f file) sectorAt(off int64, labels map[uint64][]record) *sector {
-	s := &sector{off: off, records: map[record]bool{}}
+	s := &sector{off: off, records: map[record]bool{}, unconfirmed: map[record]bool{}}
 	copied := f.files[path.Join(copyDir, path.Base(f.path))]
 	from, to := min(int(off), f.used()), min(int(off)+pageSize, f.used())
 	s.isInBackup = from < to && to <= len(copied) && copied[from:to] == f.files[f.path][from:to]
@@ -70,8 +83,16 @@ func (f file) sectorAt(off int64, labels map[uint64][]record) *sector {
 			}
 		}
 	}
+	before, isSealed := f.predecessor()
+	if off == headersSize && !isSealed {
+		for _, frame := range before {
+			for _, r := range labels[frame.LSN] {
+				s.unconfirmed[r] = true
+			}
+		}
+	}
 	// The header has the salt, without which no group verifies. Its only copy is in the seal of the segment before.
-	s.isAtEnd = isNewest && (off == 0 && !f.followsSeal() || !slices.ContainsFunc(f.groups(), func(g int) bool { return int64(g) >= end }))
+	s.isAtEnd = isNewest && (off == 0 && !isSealed || !slices.ContainsFunc(f.groups(), func(g int) bool { return int64(g) >= end }))
 	return s
 }
 
@@ -85,15 +106,17 @@ func (f *fixture) newestBegun() string {
 	return ""
 }
 
-func (f file) followsSeal() bool {
+// predecessor returns the frames of the segment before this one.
+func (f file) predecessor() (frames []refdecoder.Frame, isSealed bool) {
 	segments := f.files.segments(f.log)
 	at := slices.Index(segments, f.path)
 	if at == 0 {
-		return false
+		return nil, false
 	}
 	before := file{f.fixture, segments[at-1]}.bytes()
 	h, _ := refdecoder.DecodeHeader(before)
-	return refdecoder.ScanSegment(before, h).Sealed
+	scan := refdecoder.ScanSegment(before, h)
+	return scan.Frames, scan.Sealed
 }
 
 func (f *fixture) firstLSN() uint64 {

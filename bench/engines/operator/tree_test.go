@@ -80,10 +80,10 @@ func (f tree) segments(dir string) []string {
 	return slices.DeleteFunc(f.in(dir), func(name string) bool { return !isSegment(name) })
 }
 
-// used returns the bytes of all files, without the zeros at their ends.
+// used returns the bytes of all files, without the zeros.
 func (f tree) used() (size int) {
 	for _, content := range f {
-		size += len(strings.TrimRight(content, "\x00"))
+		size += len(content) - strings.Count(content, "\x00")
 	}
 	return size
 }

@@ -52,8 +52,9 @@ var (
 
 	// An error of the owner has a remedy for a bad sector.
 	namesRemedy = regexp.MustCompile(`walctl repair|(?i:\brestore\b.*\bbackup\b|as a new node)`)
-	// verify says that the owner does not start.
-	refused = regexp.MustCompile(`Open (refuses|fails)|(refuses|does not open|cannot start)`)
+	// verify says that the owner does not start, or that this depends on its files outside the log.
+	refused   = regexp.MustCompile(`Open (refuses|fails)|program does not open`)
+	undecided = regexp.MustCompile(`starts only if it has these records elsewhere`)
 
 	// Warnings. A line that only describes a damage is none.
 	finding   = regexp.MustCompile(`(?m)^(missing: |damaged before |(not )?repaired: |` + dataDir + `/\S* at \d+: ).*$`)
@@ -158,8 +159,6 @@ func saysLost(line, stream string, lsn wal.LSN) bool {
 	}
 	return stream == journaled && lostWithJournal.MatchString(line)
 }
-
-func saysRefused(text string) bool { return refused.MatchString(text) }
 
 func lsnOr(digits string, otherwise wal.LSN) wal.LSN {
 	n, err := strconv.ParseUint(digits, 10, 64)
