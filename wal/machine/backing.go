@@ -26,6 +26,7 @@ type backing interface {
 	TruncateBack(last wal.LSN) error
 	Rotate() error
 	Reclaim(ctx context.Context) error
+	Err() error
 	Close() error
 
 	// append appends the records as one batch, and does not wait for the disk. The caller must do that at once.
@@ -187,6 +188,8 @@ func (stream) Rotate() error { return nil }
 
 // Reclaim does nothing, since the set drops its files by itself.
 func (stream) Reclaim(context.Context) error { return nil }
+
+func (s stream) Err() error { return s.set.Err() }
 
 // Close leaves the set open.
 func (stream) Close() error { return nil }

@@ -28,6 +28,8 @@ import (
 //   - [fs.ErrExist]: dir has a backup. A store and its log cannot change in one step, so use a new directory.
 //   - [wal.ErrNoSpace], [wal.ErrClosed]: a full disk or a Close could not wait for the copy of a store.
 //   - [wal.ErrNotReady]: another Checkpoint copies the stores. Try again later.
+//   - [wal.ErrUnreadable]: the log has a bad sector. Call Save on each machine with records there, and
+//     [streams.Set.Rewrite] on a set. Then try again.
 //   - [wal.ErrReadOnly]: a follower got a copyStore. It cannot pause the saves of its writer.
 //
 // After an error, the copies of the stores are of no use. Checkpoint never returns while copyStore runs.
@@ -35,7 +37,14 @@ func (m *Machine[S, R]) Checkpoint(dir string, copyStore func(name string) error
 	if err := m.Err(); err != nil {
 		return err
 	}
-	if err := m.checkpoint(dir, copyStore); err != nil {
+	err := m.checkpoint(dir, copyStore)
+	if errors.Is(err, wal.ErrUnreadable) {
+		err = withSaveFirst(err)
+		if m.opts.Set != nil {
+			err = fmt.Errorf("%w. Before the next backup, also call Rewrite on the set", err)
+		}
+	}
+	if err != nil {
 		return fmt.Errorf("machine: back up %s: %w", m.name, err)
 	}
 	return nil

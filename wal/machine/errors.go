@@ -62,10 +62,18 @@ func notApplied(lsn wal.LSN, cause error) error {
 	return fmt.Errorf("%w: LSN %d: %v", ErrApply, lsn, cause)
 }
 
-// withRemedy adds to an error of damaged data what an operator can do.
-func withRemedy(err error) error {
-	if !errors.Is(err, wal.ErrCorrupt) {
-		return err
+// withRemedy adds to an error of damaged or unreadable data what an operator can do.
+func (m *core) withRemedy(err error) error {
+	switch {
+	case errors.Is(err, wal.ErrCorrupt):
+		return fmt.Errorf("%w. Run walctl verify, which names the repair, or restore a backup or an archive", err)
+	case errors.Is(err, wal.ErrUnreadable) && m.opts.Log.ReadOnly:
+		return withSaveFirst(err)
 	}
-	return fmt.Errorf("%w. Run walctl verify, which names the repair, or restore a backup or an archive", err)
+	return err
+}
+
+// withSaveFirst adds to a read error that a running writer has the state in memory. That may be its only whole copy.
+func withSaveFirst(err error) error {
+	return fmt.Errorf("%w. But while the machine's writer runs, call its Save first, and try again", err)
 }

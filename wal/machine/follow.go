@@ -2,6 +2,7 @@ package machine
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,7 +38,7 @@ func (m *Machine[S, R]) beginFollowing() error {
 		defer m.view.Unlock()
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.stop(withRemedy(err))
+		m.stop(m.withRemedy(err))
 		m.view.err = m.mu.failed
 	})
 	return nil
@@ -46,7 +47,7 @@ func (m *Machine[S, R]) beginFollowing() error {
 // follow returns only with an error.
 func (m *Machine[S, R]) follow(ctx context.Context) error {
 	for {
-		if err := m.applyNewRecords(ctx); !isOvertaken(err) {
+		if err := m.applyNewRecords(ctx); !isOvertaken(err) && !m.maySkip(err) {
 			return err
 		}
 		if err := m.reload(ctx); err != nil {
@@ -60,11 +61,21 @@ func isOvertaken(err error) bool {
 	return errors.Is(err, wal.ErrTruncated) || errors.Is(err, wal.ErrRewound) || errors.Is(err, wal.ErrNotFound)
 }
 
+// maySkip reports whether err is about a record that cannot be read now, and a newer snapshot covers it.
+func (m *core) maySkip(err error) bool {
+	if !errors.Is(err, wal.ErrUnreadable) && !errors.Is(err, wal.ErrKey) {
+		return false
+	}
+	root, err := machinefmt.ParseRoot(m.log.Meta())
+	return err == nil && root.Covered >= m.mu.next // only this goroutine changes it
+}
+
 // reload loads a new state. Views see the old one until the new one is whole.
 func (m *Machine[S, R]) reload(ctx context.Context) error {
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		root := m.log.Meta()
 		state, p, err := m.load()
+		err = cmp.Or(m.hiddenEnd(), err) // it may explain an old state, a gap or a missing root
 		switch {
 		case err == nil:
 			m.swap(state, p)
@@ -76,6 +87,14 @@ func (m *Machine[S, R]) reload(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// hiddenEnd returns the error for a bad sector that may hide newer changes from a follower, or nil.
+func (m *core) hiddenEnd() error {
+	if err := m.log.Err(); errors.Is(err, wal.ErrUnreadable) {
+		return err
+	}
+	return nil
 }
 
 func (m *Machine[S, R]) swap(state S, p progress) {
@@ -138,6 +157,9 @@ func (m *core) awaitDurable(ctx context.Context, r wal.Record) (wal.LSN, error) 
 			return 0, wal.ErrRewound
 		case durable >= r.LSN:
 			return durable, nil
+		}
+		if err := m.hiddenEnd(); err != nil { // the proof may never show
+			return 0, err
 		}
 		if err := sleep(ctx, pollEvery); err != nil {
 			return 0, err

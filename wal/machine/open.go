@@ -19,6 +19,7 @@ import (
 //
 // Open returns the whole state or an error. The errors are those of [wal.Open] and of Restore, and:
 //   - [wal.ErrCorrupt], [ErrGap]: a part of the snapshot or a later record is damaged or missing.
+//   - [wal.ErrUnreadable], [wal.ErrKey]: such a part cannot be read now. Open gives nothing up, so a later one may succeed.
 //   - [ErrGap]: the set has no machine with that name, and one may have lost its name. See [streams.Set.Nameless].
 //   - [ErrApply]: Apply has panicked.
 //   - [ErrForeign]: the log is that of a Store, or of no machine.
@@ -107,7 +108,7 @@ func (m *Machine[S, R]) open(name string, opts *Options) (*Machine[S, R], error)
 	m.mu.confirmed = map[wal.LSN]*call{}
 	m.advanced.L = &m.mu
 	if err := m.begin(*cmp.Or(opts, &Options{})); err != nil {
-		return nil, fmt.Errorf("machine: open %s: %w", name, withRemedy(err))
+		return nil, fmt.Errorf("machine: open %s: %w", name, m.withRemedy(err))
 	}
 	return m, nil
 }

@@ -45,7 +45,8 @@ func (s *Set) noteStuck(records []located, cause error) {
 	if errors.Is(cause, wal.ErrUnreadable) {
 		remedy = "open the set with Options.AcceptLoss and call Reclaim"
 	}
-	err := fmt.Errorf("streams: no space comes back while %d records cannot be read: truncate or delete %s, or %s: %w",
+	err := fmt.Errorf("streams: no space comes back while %d records cannot be read: call Save if a machine has them, "+
+		"or truncate or delete %s, or %s: %w",
 		len(records), nameEnds(records), remedy, cause)
 	slices.SortFunc(records, func(a, b located) int { return cmp.Compare(a.pos, b.pos) })
 	s.mu.Lock()
