@@ -5,6 +5,7 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -29,6 +30,7 @@ type manual struct {
 	t       *testing.T
 	onWrite func()
 	queued  int
+	replica bool // it may drop all entries
 }
 
 func (m *manual) Ready() error                 { return nil }
@@ -37,7 +39,7 @@ func (m *manual) Settle()                      { m.CommitUpTo(m.WAL().LastLSN())
 func (m *manual) Describe(l Leadership) Leader { return Leader{Epoch: l.Term, Here: l.Here} }
 func (m *manual) Err() error                   { return nil }
 func (m *manual) Advise(err error) error       { return err }
-func (m *manual) KeepsLastEntry() bool         { return true }
+func (m *manual) KeepsLastEntry() bool         { return !m.replica }
 
 func (m *manual) Write(f *Proposal, e entry.Entry, _ wal.LSN) (err error) {
 	m.onWrite()
@@ -170,6 +172,20 @@ func TestCheckpointOfAnotherLogOrCopyIsIgnored(t *testing.T) {
 			openOn(t, disk).has(0, 6, 6)
 		})
 	}
+}
+
+func TestDropOfAllFreesOlderSegmentsIfNoNewOneFits(t *testing.T) {
+	disk := waltest.New(512)
+	m := openOn(t, disk)
+	m.fill(2)
+	require.NoError(t, m.WAL().Rotate())
+	m.fill(2)
+	require.NoError(t, m.WAL().Close())
+	m = openOn(t, disk)
+	m.replica = true
+	disk.Fail(waltest.Fault{Err: syscall.ENOSPC, Sticky: true, Match: func(c waltest.Call) bool { return c.Op == waltest.Create }})
+	require.NoError(t, m.DropBelow(4))
+	require.Len(t, m.WAL().Segments(), 1)
 }
 
 func TestACompactionThatAppendsOutrunGetsMoreTime(t *testing.T) {

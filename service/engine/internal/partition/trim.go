@@ -77,7 +77,11 @@ func (p *Log) reclaim() error {
 
 // DropBelow drops the entries that have only offsets below start, as far as the committer allows.
 func (p *Log) DropBelow(start uint64) error {
-	return p.env.Dir.Space.Ballast.Lend(storage.ForMaintenance, func() error { return p.tryDropBelow(start) })
+	err := p.env.Dir.Space.Ballast.Lend(storage.ForMaintenance, func() error { return p.tryDropBelow(start) })
+	if bounds, _, _ := p.view(); reason.Of(err) == reason.NoSpace && start > 0 && start == bounds.Next {
+		return p.tryDropBelow(start - 1) // the last entry stays, so the older segments go without a new one
+	}
+	return err
 }
 
 func (p *Log) tryDropBelow(start uint64) error {
