@@ -256,6 +256,7 @@ adapters_at_ci() {
 }
 
 with_collector() {
+	need mkfs.ext4 e2fsprogs
 	bench/engines/otel/upstream/run.sh
 	bench/engines/otel/collector/run.sh
 }

@@ -26,6 +26,7 @@ func startWithKeys(t *testing.T, d *waltest.Disk, letters string) (*exporter, er
 	e, err := startWith(store.Options{FS: d.FS(), SegmentSize: 16 << 10, Codec: codec})
 	if err == nil {
 		t.Cleanup(func() { _ = e.Close() })
+		e.tick()
 		e.requeue()
 	}
 	return e, err
