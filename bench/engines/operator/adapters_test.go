@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
@@ -33,20 +35,44 @@ import (
 
 // etcd has one node, or one for each group. The version of a meta is the term, and the vote is equal to it.
 type etcd struct {
-	nodes map[string]*etcdraft.Storage
-	close func() error
-	set   *streams.Set // of the groups
+	nodes  map[string]*etcdraft.Storage
+	close  func() error
+	set    *streams.Set // of the groups
+	logged *notes
+}
+
+// notes has the lines of a logger.
+type notes struct {
+	mu   sync.Mutex
+	text []byte
+}
+
+func (n *notes) Write(line []byte) (int, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.text = append(n.text, line...)
+	return len(line), nil
+}
+
+func (n *notes) String() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return string(n.text)
 }
 
 func openEtcd(s start) (program, error) {
+	logged := new(notes)
+	s.log.Logger = slog.New(slog.NewTextHandler(logged, nil))
 	node, err := etcdraft.Open(s.dir, &etcdraft.Options{Log: s.log, AcceptRestored: s.consents})
 	if err != nil {
 		return nil, err
 	}
-	return etcd{map[string]*etcdraft.Storage{"": node}, node.Close, nil}, nil
+	return etcd{map[string]*etcdraft.Storage{"": node}, node.Close, nil, logged}, nil
 }
 
 func openGroups(s start) (program, error) {
+	logged := new(notes)
+	s.log.Logger = slog.New(slog.NewTextHandler(logged, nil))
 	groups, err := etcdraft.OpenGroups(s.dir, &etcdraft.Options{Log: s.log, AcceptRestored: s.consents})
 	if err != nil && strings.Contains(err.Error(), lostAndFound) {
 		err = fmt.Errorf("%w: %w", errNameless, err)
@@ -57,7 +83,7 @@ func openGroups(s start) (program, error) {
 	if len(groups.Set().Streams()) == 0 {
 		err = groups.Create(s.streams...)
 	}
-	p := etcd{map[string]*etcdraft.Storage{}, groups.Close, groups.Set()}
+	p := etcd{map[string]*etcdraft.Storage{}, groups.Close, groups.Set(), logged}
 	for _, name := range s.streams {
 		if err == nil {
 			p.nodes[name], err = groups.Storage(name)
@@ -105,6 +131,9 @@ func (p etcd) read(s *state) error {
 		first, firstErr := node.FirstIndex()
 		last, lastErr := node.LastIndex()
 		snapshot, snapshotErr := node.Snapshot()
+		if snapshotErr != nil { // raft allows only one error here
+			snapshotErr = fmt.Errorf("%w: %v", snapshotErr, p.logged)
+		}
 		if err := errors.Join(err, firstErr, lastErr, snapshotErr); err != nil {
 			return err
 		}

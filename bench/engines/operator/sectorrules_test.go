@@ -2,6 +2,7 @@ package operator
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"path"
 	"slices"
@@ -123,8 +124,11 @@ func (j *judge) repairs(c course) {
 	}
 }
 
-// needsBackup reports whether the owner has lost a part of its state, and so may be beyond a repair.
+// needsBackup reports whether the owner may be beyond a repair. It has lost a part of its state, or entries that other nodes rely on.
 func (j *judge) needsBackup() bool {
+	if j.votes && j.sector.hasLive {
+		return true
+	}
 	return j.plain.refusal != nil && (j.sector.hasLive && j.kind().OnDamage != kind.Passes && j.kind().OnDamage != kind.Opens || !isSegment(j.path))
 }
 
@@ -168,12 +172,24 @@ func (j *judge) shift(c course, w workload) {
 		j.broken(nothingGivenUp, c, "after %s, the owner %v, and lacks %s", w.name, healed, spans(lacks))
 	}
 
+	j.growth(c, w, got, usual)
+}
+
+// growth judges the space that the files take after a workload.
+func (j *judge) growth(c course, w workload, got, usual shift) {
 	stays := isSegment(j.path) && got.files.has(j.path) && !usual.files.has(j.path)
+	sizes := fmt.Sprintf("%s: the files have %d bytes, and %d without the sector", w.name, got.files.used(), usual.files.used())
+	reason := errors.Join(got.waits...)
 	switch {
 	case !stays && got.files.used() <= usual.files.used()+slack:
 	case w.drops():
-		j.broken(limitsHold, c, "%s: the files have %d bytes, and %d without the sector", w.name, got.files.used(), usual.files.used())
-	case w.trims && got.waits == nil:
-		j.broken(growthIsLoud, c, "%s: the files have %d bytes, and %d without the sector", w.name, got.files.used(), usual.files.used())
+		j.broken(limitsHold, c, "%s", sizes)
+	case !w.trims:
+	case reason == nil, j.kind().HasStreams && !reclaimsWithLoss.MatchString(reason.Error()):
+		j.broken(growthIsLoud, c, "%s. The reason is: %v", sizes, reason)
+	case j.kind().HasStreams:
+		if after, err := j.reader.acceptAndReclaim(got.files); err != nil || after.has(j.path) {
+			j.broken(growthIsLoud, c, "%s. The remedy does not free the file: %v", sizes, err)
+		}
 	}
 }

@@ -51,7 +51,9 @@ var (
 	restoreBackup = regexp.MustCompile(`(?i)\brestore\b.*\bbackup\b`)
 
 	// An error of the owner has a remedy for a bad sector.
-	namesRemedy = regexp.MustCompile(`walctl repair|(?i:\brestore\b.*\bbackup\b|as a new node)`)
+	namesRemedy = regexp.MustCompile(`walctl repair|(?i:\brestore\b.*\bbackup\b|under a new id)`)
+	// A set that cannot free space names this remedy, which the operator obeys with acceptAndReclaim.
+	reclaimsWithLoss = regexp.MustCompile(`AcceptLoss and call Reclaim`)
 	// verify says that the owner does not start, or that this depends on its files outside the log.
 	refused   = regexp.MustCompile(`Open (refuses|fails)|program does not open`)
 	undecided = regexp.MustCompile(`starts only if it has these records elsewhere`)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/wal/queue"
+	"github.com/tidemark/tidemark/wal/streams"
 )
 
 // A workload is what an owner does after the history, without any repair. It uses only its last stream. The others are idle.
@@ -53,8 +54,8 @@ type reporter interface{ trouble() error }
 
 // work runs in fake time, so that the background has done what it can before each call.
 func (r *rig) work(files tree, w workload) (s shift) {
-	streams := r.owner.sequences()
-	begin := start{dir: filepath.Join(r.dir, dataDir), streams: streams[len(streams)-1:], limits: w.limits}
+	names := r.owner.sequences()
+	begin := start{dir: filepath.Join(r.dir, dataDir), streams: names[len(names)-1:], limits: w.limits}
 	s.seen = newState()
 	s.files = files.data().onDisk(r.t, r.dir, func() {
 		synctest.Test(r.t, func(*testing.T) {
@@ -100,6 +101,19 @@ func (s *shift) note(err error) {
 	if err != nil && !slices.ContainsFunc(s.waits, func(e error) bool { return e.Error() == err.Error() }) {
 		s.waits = append(s.waits, err)
 	}
+}
+
+// acceptAndReclaim opens a set with AcceptLoss, and calls Reclaim.
+func (r *rig) acceptAndReclaim(files tree) (after tree, err error) {
+	o := r.owner
+	o.open = func(s start) (program, error) {
+		opened, err := streams.Open(s.dir, &streams.Options{Log: s.log, AcceptLoss: true})
+		return set{Set: opened}, err
+	}
+	after = files.onDisk(r.t, r.dir, func() {
+		err = o.run(start{dir: filepath.Join(r.dir, dataDir)}, func(p program) error { return p.trim(0) })
+	})
+	return after, err
 }
 
 // usualShift returns the outcome of a workload without a bad sector.
