@@ -33,6 +33,7 @@ type SetCheck struct {
 	lost    segment.LSN // records in Costs
 	hidden  bool        // something is lost, and recover reads records that the log cannot
 
+	bounds    []string // a line for each stream
 	snapshots []string // advice for each snapshot file of a raft group that is damaged or missing
 	machines  []string // advice for each machine and raft group that lacks records
 	stopped   []string // their names, in quotes
@@ -70,6 +71,7 @@ func CheckSet(ctx context.Context, log content.Log, cfg recovery.Config) (*SetCh
 		c.nameless = append(c.nameless, st.Name())
 	}
 	for _, st := range set.Streams() {
+		c.bounds = append(c.bounds, fmt.Sprintf("stream %q has %s", st.Name(), words.Span(st.Bounds())))
 		if err := c.checkStream(ctx, cfg, st); err != nil {
 			return nil, err
 		}
@@ -115,6 +117,9 @@ func (c *SetCheck) checkMachine(st *streams.Stream, lastLost segment.LSN) {
 	flags := fmt.Sprintf("-stream %s -accept-loss %d-%d -reuse-lsns", words.Quoted(st.Name()), end+1, st.LastLSN())
 	advice := fmt.Sprintf("to keep the machine's state before the damage: walctl repair %s %s", flags, c.log.Operands())
 	lastResort := fmt.Sprintf("%s, or repair with the flags %s, which keeps the state before the damage.", kind.Machine.Restore, flags)
+	if err == nil && end == 0 && root.Kind != machinefmt.InStore {
+		err = errors.New("the damage is in the machine's first batch, so no state is left")
+	}
 	if err != nil {
 		advice = fmt.Sprintf("%s. %s.", words.Plain(err), kind.Machine.Restore)
 		lastResort = advice

@@ -221,6 +221,10 @@ func (u *Unreadable) GapConsequences() (lines []string) {
 		for _, c := range u.set.Costs {
 			lines = append(lines, fmt.Sprintf("lost in stream %q: %s", c.Stream, words.Range(c.Lost)))
 		}
+		if u.hidesEnd() {
+			lines = append(lines, "Any stream may have had newer records than these:")
+			lines = append(lines, u.set.bounds...)
+		}
 		if u.set.refusal != nil {
 			lines = append(lines, "The set also loses "+words.Count(u.set.stats.LostChanges, "change")+". It opens only after one more step, which repair then prints.")
 		}
