@@ -78,7 +78,7 @@ func TestRawSaysWhatIsLostBesideTheData(t *testing.T) {
 
 func TestDumpNamesTheReason(t *testing.T) {
 	for name, says := range map[string]string{
-		"unreadable":                             "missing: records 3 to 4: read log/0000000000000002.seg: input/output error\n",
+		"unreadable":                             "missing: records 3 to 4: log/0000000000000002.seg: at 0: the disk cannot read it",
 		"last segment of a closed log cut short": "log/0000000000000003.seg at 4480: the file was cut short: it has 4480 bytes of at least 4544",
 		"newer version of a segment":             "version 2 is not known",
 		"missing segment":                        "missing: records 3 to 4: log/0000000000000002.seg at 0: the file is missing",
