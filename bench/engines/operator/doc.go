@@ -4,18 +4,24 @@
 // and walctl repair, and then each command that they print, as printed. The owner opens each result, and the test compares
 // that with the history. rules_test.go has the rules, and the losses that are exempt from them.
 //
+// One damage is a bad sector: a page of the file fails each read, also after a write or a rename. The owner then also works
+// beside it for a while. sectorrules_test.go has the further rules and their exemptions. disk_test.go says how the reads fail.
+//
 //	go test ./operator -v -count 1                  a sample; -seed N takes another one
 //	go test ./operator -v -scale ci                 every damage
 //	go test ./operator -run /queue -scale ci        every damage of one kind of log
-//	go test ./operator -v -damage REGEXP -trace     the damages with such a name, and all that walctl prints
+//	go test ./operator -v -damage /sector-          every bad sector
+//	go test ./operator -v -damage REGEXP            the damages with such a name; -transcript adds all that walctl prints
 //
 // A damage has the name ROW/OWNER/ENDING/FILE/DAMAGE. In a set that reclaims space, the files vary from run to run,
 // so leave FILE open in REGEXP.
 //
-// The test builds walctl from the checkout. The cache of go test does not notice a change there.
+// The test builds walctl from the checkout. The cache of go test does not notice a change there. The test also builds itself
+// again, so flags such as -race work only in GOFLAGS.
 //
 // To extend it:
 //   - A new kind of log needs an entry in owners, in owners_test.go.
 //   - A new damage needs an entry in damages, in damages_test.go.
+//   - New work beside a bad sector needs an entry in workloads, in work_test.go.
 //   - Only words_test.go knows what walctl prints.
 package operator

@@ -57,7 +57,7 @@ func TestALogOnARealBadSector(t *testing.T) {
 		t.Log("a sector costs the records of its page, and a backup brings them back")
 		own := s.recordsAt(oldest, farOffset)
 		d.Spoil(oldest, farOffset)
-		require.Equal(t, own, s.missing(syscall.EIO))
+		require.Equal(t, own, s.missing(syscall.EIO), "the records that cannot be read")
 		s.walctl(0, "repair", "-from", s.backup, s.dir)
 		require.Empty(t, s.missing(nil))
 		s.walctl(0, "verify", s.dir)
