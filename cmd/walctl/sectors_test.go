@@ -88,7 +88,7 @@ const (
 	longLast  wal.LSN = 60
 )
 
-// longLog returns a log of two runs, closed and killed. Its segments have several pages, and the last write has several too.
+// longLog returns a log of two runs, closed and killed. Its segments have several pages, and so has a batch near its end.
 func longLog(t *testing.T, meta string) (closed, killed *memfs.Mem) {
 	closed = memfs.NewMem()
 	inStillTime(t, func(t *testing.T) {
@@ -96,7 +96,7 @@ func longLog(t *testing.T, meta string) (closed, killed *memfs.Mem) {
 		l := must(wal.Open(dir, o))
 		setMeta(t, l, meta)
 		var last wal.Batch
-		for lsn := wal.LSN(1); lsn <= longLast; lsn++ {
+		for lsn := wal.LSN(1); lsn < longLast; lsn++ {
 			if lsn > 50 {
 				last.Add([]byte(longRecord(lsn)))
 			} else {
@@ -114,6 +114,7 @@ func longLog(t *testing.T, meta string) (closed, killed *memfs.Mem) {
 			pass()
 		}
 		must(l.AppendBatch(&last))
+		appendAll(t, l, longRecord(longLast))
 		killed = closed.Clone()
 		require.NoError(t, l.Close())
 	})
