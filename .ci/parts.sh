@@ -35,7 +35,7 @@ part lint 'go vet for five platforms, and staticcheck for the tools and the othe
 part log 'the log and walctl at scale ci, with Chromium and real write errors' log_at_ci "$log cmd bench" fuzz/oracle
 part crashes 'crashes, damage and kills at scale ci' crashes_at_ci "$root"
 part model 'the log against its model, and linearizable histories' 'go test -C fuzz/model . -scale ci -timeout 30m' fuzz/model "$log fuzz/oracle"
-part operator "each remedy that walctl prints, after each damage to each kind of log, and real bad sectors" 'go test -C bench/engines ./operator -scale ci -v -timeout 30m && go test -C bench/engines ./internal/baddisk -v' 'bench/engines/operator bench/engines/internal/baddisk bench/engines/go.mod' "$log cmd adapter fuzz/refdecoder"
+part operator "each remedy that walctl prints, after each damage to each kind of log, and real bad sectors" obey_walctl 'bench/engines/operator bench/engines/internal/baddisk bench/engines/go.mod' "$log cmd adapter fuzz/refdecoder"
 part old-age '2,000 short runs of each kind of log, on ext4, XFS and btrfs' old_age 'bench/engines/oldage bench/engines/go.mod' "$log adapter"
 part machines '20,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine' 'cmd fuzz/combined fuzz/oracle' "$log"
 part queues '20,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue' 'cmd fuzz/combined fuzz/oracle' "$log"
@@ -335,6 +335,11 @@ fuzz_modules() {
 
 # shellcheck disable=SC2046
 fuzz_log() { fuzz_modules . $(adapters); }
+
+obey_walctl() {
+	go test -C bench/engines ./operator -scale ci -v -timeout 30m
+	go test -C bench/engines ./internal/baddisk
+}
 
 # unpublished tests the packages that are neither in the gate nor in another part.
 unpublished() {

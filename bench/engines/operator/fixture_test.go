@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"testing"
@@ -95,7 +96,7 @@ func writeHistory(t *testing.T, o owner) (older []tree, ends map[ending]tree) {
 	s := start{dir: filepath.Join(dir, dataDir)}
 	require.NoError(t, os.MkdirAll(s.dir, 0o700))
 	ends = map[ending]tree{}
-	synctest.Test(t, func(t *testing.T) {
+	o.inFakeTime(t, func(t *testing.T) {
 		for _, run := range runs {
 			require.NoError(t, o.run(s, func(p program) error {
 				for round := run[0]; round <= run[1]; round++ {
@@ -118,6 +119,20 @@ func writeHistory(t *testing.T, o owner) (older []tree, ends map[ending]tree) {
 		ends[killed] = ends[killed].with(name, older[len(older)-1][name])
 	}
 	return older, ends
+}
+
+// inFakeTime runs f in a bubble of synctest.
+func (o owner) inFakeTime(t *testing.T, f func(*testing.T)) {
+	if o.row == "pebblewal" { // Pebble keeps channels in a sync.Pool, and a channel must stay on its side of a bubble
+		emptyPools()
+		defer emptyPools()
+	}
+	synctest.Test(t, f)
+}
+
+func emptyPools() {
+	runtime.GC()
+	runtime.GC()
 }
 
 // writeRound lets the background finish after each call, so that each run of the test has the same segments.

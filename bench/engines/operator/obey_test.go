@@ -2,7 +2,6 @@ package operator
 
 import (
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 )
@@ -153,7 +152,7 @@ func (o *operator) take(s step) {
 func (o *operator) moveNew(c course) tree {
 	files := c.files.plus(c.files, newDir, o.log).without(newDir)
 	for _, name := range c.files.in(o.log) {
-		if strings.HasPrefix(path.Base(name), "snapshot-") && copySnapshots.MatchString(c.String()) {
+		if isSnapshot(name) && copySnapshots.MatchString(c.String()) {
 			files[name] = c.files[name]
 		}
 	}

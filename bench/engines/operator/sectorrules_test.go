@@ -26,17 +26,16 @@ const (
 	limitsHold     rule = "j: DropOldest holds its limit"
 )
 
-// excuse returns why the owner may refuse to start, or "". It and mayHide have all exemptions for a bad sector.
+// excuse returns why the owner may refuse to start, or "". It and the next three functions have all exemptions for a bad sector.
 func (i incident) excuse() string {
-	policy := i.kind().OnDamage
 	switch {
 	case i.sector.isAtEnd:
 		return "the sector may hide the end of the log, whose LSNs must not be used again"
-	case i.sector.mayBeMeta && policy != kind.Passes:
+	case i.sector.mayBeMeta && i.kind().OnDamage != kind.Passes:
 		return "the sector may hide the newest meta, such as a vote"
-	case i.sector.hasLive && policy != kind.Passes && policy != kind.Opens:
+	case i.sector.hasLive && i.replays():
 		return "the owner builds its state from every record"
-	case strings.HasPrefix(path.Base(i.path), "snapshot-"):
+	case isSnapshot(i.path):
 		return "a raft node needs its snapshot"
 	}
 	return ""
@@ -46,6 +45,31 @@ func (i incident) excuse() string {
 // no truncation has dropped the last records. With PassDamage, the owner takes that risk.
 func (i incident) mayHide(r record) bool {
 	return i.sector.records[r] || i.sector.unconfirmed[r] && i.kind().OnDamage != kind.Passes
+}
+
+// needsBackup reports whether the owner may be beyond a repair. It has lost a part of its state, or entries that other nodes rely on.
+func (j *judge) needsBackup() bool {
+	if j.votes && j.sector.hasLive {
+		return true
+	}
+	return j.plain.refusal != nil && (j.sector.hasLive && j.replays() || isSnapshot(j.path))
+}
+
+// mustSurvive reports whether a repair must keep the record. If the owner cannot start with a gap, its log ends there.
+func (j *judge) mustSurvive(r record) bool {
+	endsThere := j.plain.refusal != nil && !j.kind().LivesWithGaps()
+	for lost := range j.sector.records {
+		if lost == r || endsThere && lost.n < r.n {
+			return false
+		}
+	}
+	return true
+}
+
+func isSnapshot(name string) bool { return strings.HasPrefix(path.Base(name), "snapshot-") }
+
+func (o owner) replays() bool {
+	return o.kind().OnDamage != kind.Passes && o.kind().OnDamage != kind.Opens
 }
 
 func (o owner) kind() *kind.Kind {
@@ -123,17 +147,6 @@ func (j *judge) repairs(c course) {
 		j.broken(backupRefills, c, "no course does. Without any, the owner %v", j.plain)
 	}
 }
-
-// needsBackup reports whether the owner may be beyond a repair. It has lost a part of its state, or entries that other nodes rely on.
-func (j *judge) needsBackup() bool {
-	if j.votes && j.sector.hasLive {
-		return true
-	}
-	return j.plain.refusal != nil && (j.sector.hasLive && j.kind().OnDamage != kind.Passes && j.kind().OnDamage != kind.Opens || !isSegment(j.path))
-}
-
-// mustSurvive reports whether a repair must keep the record.
-func (j *judge) mustSurvive(r record) bool { return !j.sector.records[r] }
 
 // slack is the number of bytes that a bad sector may add to the files without a reason: two segments.
 const slack = 32 << 10

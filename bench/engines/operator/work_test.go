@@ -58,7 +58,7 @@ func (r *rig) work(files tree, w workload) (s shift) {
 	begin := start{dir: filepath.Join(r.dir, dataDir), streams: names[len(names)-1:], limits: w.limits}
 	s.seen = newState()
 	s.files = files.data().onDisk(r.t, r.dir, func() {
-		synctest.Test(r.t, func(*testing.T) {
+		r.owner.inFakeTime(r.t, func(*testing.T) {
 			time.Sleep(time.Minute) // each bubble begins at the same time, and the history is older
 			s.failure = r.owner.run(begin, func(p program) error { return s.run(p, w, begin.streams[0]) })
 		})
