@@ -50,6 +50,10 @@ func examineAround(cfg Config, cause error) (*Plan, error) {
 	if p.Hidden != nil && !cfg.Partial {
 		return nil, hides(p.Hidden, r.EndUnknown)
 	}
+	if s := p.Last; p.Hidden != nil && s != nil && s.exhausted && h.has(s.ID, s.End, s.groupEnd) { // the log has all records of that group
+		s.End = min(s.groupEnd, s.Size)
+		s.EndFrame = s.End
+	}
 	p.avoidHoles()
 	return p, nil
 }
@@ -119,11 +123,17 @@ func (c *candidate) hideOpening(e *segment.UnreadableError) {
 // with a truncation at the back, a crash may have left a dropped file between the two.
 func (h *holes) follows(front segment.Front, f *segmentFile) bool {
 	before := f.head.before
-	if h.passesDamage || before.ID == 0 || before.seal.Next == f.ID || f.ID <= front.Trimmed {
+	next := f.head.damage.Next
+	switch {
+	case h.passesDamage, before.ID == 0, before.seal.Next == f.ID:
+		return true
+	case next == 0:
+		return false
+	case f.ID <= front.Trimmed && front.MetaSum != 0: // Close has left no dropped file
 		return true
 	}
 	hole, _ := h.of(f.ID).First(segment.HeaderSize, f.Size)
-	return f.ID <= front.Newest && before.First.Base+segment.MostRecordsBefore(hole.End) < f.head.damage.Next
+	return f.ID <= front.Newest && before.First.Base+segment.MostRecordsBefore(hole.End) < next
 }
 
 // reportHoles lists the holes, and takes them out of the damage that was passed.
@@ -173,11 +183,11 @@ func (p *Plan) hiddenEnd() *segment.UnreadableError {
 func (p *Plan) mayHaveMore(id uint64) bool {
 	s := p.Last
 	switch {
-	case p.Front.Ended, id < p.lastID(), p.Ready != nil && id == p.Ready.ID:
+	case p.Front.Ended && p.lastID() == p.Front.End.ID, id < p.lastID(), p.Ready != nil && id == p.Ready.ID:
 		return false
 	case id > p.lastID():
 		return !p.hasNoGroupAt(id, segment.HeaderSize)
-	case s.endUnknown:
+	case s.endUnknown, s.holes.has(id, s.groupEnd, s.End): // the next opening needs the checksum of the last header
 		return true
 	case !s.holes.has(id, s.End, s.Size), s.Closed && s.X == s.End, s.closedAt != 0 && s.End >= s.closedAt:
 		return false

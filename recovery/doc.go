@@ -191,7 +191,8 @@
 // them in Unreadable. That plan counts only if it does not rest on the zeros:
 //
 //	the sector is in            the log goes on if
-//	a slot of FRONT             the other slot is valid
+//	a slot of FRONT             the other slot is valid, and fits the files. After a power loss, that one may
+//	                            lack the last truncation at the front
 //	both headers                FRONT, the next opening or the seal before has the salt, or the file is unused
 //	the last segment            Close or a recovery has ended it, or zeros can be read at X; and a later meta
 //	                            verifies, or FRONT has the checksum of the meta, or PassDamage is set

@@ -188,7 +188,7 @@ func (p *Plan) rewrite(s *Scan) {
 	}
 	from := max(s.Proved, segment.HeaderSize)
 	repair := step{kind: stepRewrite, name: segment.Name(s.ID), from: from, to: min(s.End, s.Size)}
-	if p.Front.Ready != 0 && !provesOpening(s.Proved) && s.head == nil {
+	if p.Front.Ready != 0 && !provesOpening(s.Proved) && s.head == nil && !s.holes.has(s.ID, 0, segment.HeaderSize) {
 		repair.header = &s.Header
 	}
 	p.repairs = append(p.repairs, repair)

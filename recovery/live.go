@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -220,14 +221,16 @@ func (t *LiveTail) follow() {
 
 // StandsIn reports whether file has the last group of t. Then it has all that t has read, and the
 // segments before it are those that were before t, because each group names the one before it. If
-// no group of t verifies, StandsIn compares the headers.
+// no group of t verifies, or the last one cannot be read, StandsIn compares the headers.
 func (t *LiveTail) StandsIn(file io.ReaderAt) bool {
-	if t.endGroup == 0 {
-		h, err := segment.ReadHeader(file, t.Path, t.ID)
-		return err == nil && h.Salt == t.Header.Salt
+	if t.endGroup != 0 {
+		sum, err := segment.ReadSum(file, t.endGroup)
+		if !vfs.IsUnreadable(err) {
+			return err == nil && sum == t.EndChain
+		}
 	}
-	sum, err := segment.ReadSum(file, t.endGroup)
-	return err == nil && sum == t.EndChain
+	h, err := segment.ReadHeader(file, t.Path, t.ID)
+	return err == nil && h.Salt == t.Header.Salt
 }
 
 // GoOn continues the scan in file, which now has size bytes. The first call begins with the group

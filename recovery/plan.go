@@ -125,6 +125,8 @@ type Plan struct {
 	cut     cut
 	overall bool // refusal is about no place in the log: the log ends too early, or was not closed in order
 
+	frontHole *segment.UnreadableError // in one slot; nil: both can be read
+
 	// The steps, in their order.
 	front      []step // rewrite FRONT, before anything is removed because of it
 	repairs    []step // change the segments of the log
@@ -184,7 +186,10 @@ func Examine(cfg Config) (*Plan, error) {
 	}
 	p, err := examineFiles(cfg)
 	if errors.Is(err, segment.ErrUnreadable) && cfg.holes == nil {
-		return examineAround(cfg, err)
+		p, err = examineAround(cfg, err)
+	}
+	if err == nil && p.frontHole != nil && len(p.Report.Corruptions)+len(p.Report.Passed)+len(p.Surplus) > 0 {
+		return nil, p.frontHole // the slot that can be read may be the older one
 	}
 	return p, err
 }
@@ -415,6 +420,9 @@ func (p *Plan) readFront() error {
 		p.front = []step{{kind: stepRewrite, name: segment.FrontName, from: off, to: end}}
 	}
 	p.Report.FrontDamaged = !whole
+	if !whole {
+		errors.As(segment.VerifyFront(file, path), &p.frontHole)
+	}
 	p.Report.Log = f.Log.String()
 	p.Report.First, p.Report.Last = f.First, f.First-1
 	return nil

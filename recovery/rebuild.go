@@ -126,7 +126,7 @@ func (f *segmentFile) rebuildOpening(front LSN, end segment.Pin) (ok bool, err e
 		f.First.Prev.Durable = min(f.First.Prev.Length, b.Proved)
 	}
 	next, err := f.firstSound()
-	if h.lost && end.ID != 0 {
+	if (h.lost || next == 0) && end.ID != 0 {
 		next = end.Last + 1
 	}
 	if h.before.ID == 0 && next != 0 {

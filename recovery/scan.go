@@ -214,6 +214,9 @@ func (s *Scan) walk() (sealed bool) {
 
 func (s *Scan) takeGroup(g segment.Group) {
 	s.reach(g.Base)
+	if len(s.gaps) > 0 && s.at.EndFrame == s.sc.GroupOff() { // the header of the group before may be lost
+		s.at.frameChain = g.Chain
+	}
 	s.at.End = s.sc.GroupOff() // the group before is whole
 	s.good, s.before = s.at, s.at
 	s.marks = append(s.marks, mark{s.at.End, s.at.EndLSN})

@@ -320,7 +320,8 @@
 //	                            the next one; 0: none
 //	160   salt        u64       a hint: the salt of newest, if its opening group verifies with it
 //	168   meta sum    u64       a hint: H(salt of trimmed || H(the meta in force at its end, as
-//	                            stored)), or H(that salt) if there is no meta
+//	                            stored)), or H(that salt) if there is no meta. 0 if a crash may
+//	                            bring back a file that a truncation at the back has dropped
 //	176   -           3912      zero
 //	4088  checksum    u64       H(bytes 0 to 4087 || offset of the slot as u64)
 //

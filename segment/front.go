@@ -36,6 +36,7 @@ type Front struct {
 	Length  int64
 
 	// MetaSum is the [SumMeta] of the meta at the end of segment Trimmed, for a reader that cannot read all of it.
+	// It is 0 if a crash may bring back a file that a truncation at the back has dropped.
 	MetaSum uint64
 
 	// Ended says that the log is a checkpoint that no writer has opened. It ends at End, whatever

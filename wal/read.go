@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"slices"
@@ -64,7 +65,7 @@ func (l *Log) inRange(lsn LSN) error {
 		return chain.Below(lsn, first)
 	}
 	if last := l.chain.Last.Load(); lsn > last {
-		return chain.Above(lsn, last)
+		return cmp.Or(l.hiddenEnd(), chain.Above(lsn, last))
 	}
 	return nil
 }
@@ -146,8 +147,8 @@ const rereads = 3
 // or a restore may still be changing it. Then lookAgain looks until it succeeds, for a second at
 // most.
 func (l *Log) lookAgain(err error, tries int) (now error, moved bool) {
-	if errors.Is(err, ErrUnreadable) { // a repair may have replaced the file
-		return err, l.viewer != nil && tries == 0 && l.viewer.Reopen()
+	if hole, ok := err.(*UnreadableError); ok { // a repair may have replaced the file
+		return err, l.viewer != nil && tries == 0 && l.chain.MayBeReplaced(hole.Path) && l.viewer.Reopen()
 	}
 	gone, changed := errors.Is(err, fs.ErrNotExist), errors.Is(err, ErrCorrupt)
 	if l.viewer != nil {

@@ -84,7 +84,7 @@ func (r *Reader) Seek(lsn LSN) error {
 			return chain.Below(lsn, first)
 		}
 		if last := l.chain.Last.Load(); lsn > last+1 {
-			return chain.Above(lsn, last)
+			return cmp.Or(l.hiddenEnd(), chain.Above(lsn, last))
 		}
 		before = l.nameBefore(lsn)
 		l.confirm(heads)
@@ -181,6 +181,10 @@ func (r *Reader) failed() error {
 	inHead := r.next == e.Base() && r.survey == nil // a Seek would not pass the damage
 	switch {
 	case errors.Is(err, ErrUnreadable): // the sector may lie before the record
+		if s, failed := r.log.chain.List().Find(r.next); failed == nil && s.ID != e.ID { // it hides only a meta or a mark
+			r.at = nil
+			return nil
+		}
 		if r.sought != r.next {
 			r.survey = nil
 		}
@@ -188,7 +192,10 @@ func (r *Reader) failed() error {
 		return err
 	}
 	if r.survey != nil && r.final {
-		hint, _, _ := r.survey.Index.Find(uint32(r.next - e.Base()))
+		hint, _, ok := r.survey.Index.Find(uint32(r.next - e.Base()))
+		if !ok {
+			return err
+		}
 		return r.scan.Blame(hint.Off, e.Base()+LSN(hint.Ordinal), r.next, err)
 	}
 	r.sought = r.next

@@ -70,7 +70,7 @@ func (h *Holes) Around(r io.ReaderAt) io.ReaderAt { return holed{r, h} }
 // First returns the first hole that has a byte of [off, end).
 func (h *Holes) First(off, end int64) (first Hole, ok bool) {
 	for _, hole := range h.All() {
-		if hole.Off < end && hole.End > off {
+		if max(hole.Off, off) < min(hole.End, end) {
 			return hole, true
 		}
 	}

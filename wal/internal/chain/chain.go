@@ -126,6 +126,19 @@ func (l List) named(path string) *Segment {
 	return nil
 }
 
+// MayBeReplaced reports whether path may name another file than the one that its segment reads.
+func (c *Chain) MayBeReplaced(path string) bool {
+	s := c.List().named(path)
+	if s == nil {
+		return true
+	}
+	now := c.NewSegment(s.ID)
+	defer now.Drop() // it was only read
+	was, _ := s.stat()
+	is, _ := now.stat()
+	return was.ID != is.ID || was.ID == vfs.FileID{}
+}
+
 // Drop calls Drop for each segment.
 func (l List) Drop() error {
 	var errs []error

@@ -39,7 +39,7 @@ func (l List) search(lsn LSN) (at int) {
 	for from, to := 1, len(l); from < to; {
 		middle := (from + to) / 2
 		i := middle
-		for i < to && l[i].LoadHead() != nil {
+		for i < to && !l[i].hasHead() {
 			i++
 		}
 		if i < to && l[i].Base() <= lsn {

@@ -22,8 +22,14 @@ func (s *Segment) LoadHead() error {
 	if s.chain.PassDamage && errors.Is(err, segment.ErrCorrupt) {
 		err = s.rebuildHead()
 	}
+	s.headHidden.Store(errors.Is(err, segment.ErrUnreadable))
 	s.headDamaged.Store(errors.Is(err, segment.ErrCorrupt))
 	return err
+}
+
+// hasHead reports whether LoadHead succeeds. It does not try a bad sector again.
+func (s *Segment) hasHead() bool {
+	return s.loaded.Load() || !s.headHidden.Load() && s.LoadHead() == nil
 }
 
 func (s *Segment) readHead() error {
@@ -41,7 +47,7 @@ func (s *Segment) readHead() error {
 
 // readHeader returns the header and the size of the file.
 func (s *Segment) readHeader() (segment.Header, int64, error) {
-	size, err := s.fileSize()
+	info, err := s.stat()
 	if err != nil {
 		return segment.Header{}, 0, err
 	}
@@ -54,17 +60,16 @@ func (s *Segment) readHeader() (segment.Header, int64, error) {
 	if err != nil {
 		return h, 0, err
 	}
-	return h, size, s.checkLog(h)
+	return h, info.Size, s.checkLog(h)
 }
 
-func (s *Segment) fileSize() (int64, error) {
+func (s *Segment) stat() (vfs.Info, error) {
 	file, err := s.acquire()
 	if err != nil {
-		return 0, err
+		return vfs.Info{}, err
 	}
 	defer s.release()
-	info, err := file.Stat()
-	return info.Size, err
+	return file.Stat()
 }
 
 // rebuildHead takes the head from the segments around s.

@@ -56,8 +56,8 @@ func (c *Chain) BytesFrom(lsn LSN) (size int64, err error) {
 		switch {
 		case errors.Is(err, segment.ErrCorrupt):
 		case errors.Is(err, segment.ErrUnreadable):
-			whole, _ := list[at].fileSize()
-			size += whole
+			info, _ := list[at].stat()
+			size += info.Size
 		case err != nil:
 			return 0, err
 		case s.Base() > lsn:

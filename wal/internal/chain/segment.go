@@ -56,6 +56,7 @@ type Segment struct {
 
 	loaded      atomic.Bool                   // Header and First are set, and will not change
 	headDamaged atomic.Bool                   // at the last LoadHead
+	headHidden  atomic.Bool                   // by a bad sector, at the last LoadHead
 	index       atomic.Pointer[segment.Index] // nil: to be read, or built
 	sealedAt    atomic.Pointer[LSN]           // the last LSN, if End is from the seal
 }

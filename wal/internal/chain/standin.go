@@ -177,13 +177,13 @@ func mostHidden(holes *vfs.Holes, off int64) (n LSN) {
 
 // before returns a stand-in for the loaded segment s, with its whole batches before record limit.
 func (s *Segment) before(limit LSN) *standIn {
-	size, err := s.fileSize()
+	info, err := s.stat()
 	if err != nil {
 		return nil
 	}
 	var scan segment.Scanner
 	x, end, next := new(segment.Index), max(s.First.End, segment.HeaderSize), s.Base()
-	for scan.Start(&s.File, size); scan.NextLSN() <= limit; {
+	for scan.Start(&s.File, info.Size); scan.NextLSN() <= limit; {
 		step := scan.Next()
 		if step == segment.StepEnd {
 			break

@@ -155,13 +155,21 @@ func (t *Tail) Finish() {
 	// Open takes a file that is shorter than its full size for damaged, unless FRONT has its length.
 	to := t.closingFront()
 	to.Trimmed, to.Length = t.active.Header().ID, t.active.Off()
-	to.MetaSum = segment.SumMeta(t.active.Header().Salt, cmp.Or(t.written.meta, &codec.Meta{}).Stored)
+	to.MetaSum = t.metaSum()
 	if err = t.writeFront(to); err == nil {
 		err = t.active.Trim()
 	}
 	if err != nil && t.failed == nil {
 		t.Logger.Warn("wal: the unused space of the last segment could not be freed", "path", t.active.Path(), "err", err)
 	}
+}
+
+// metaSum returns the field MetaSum for the FRONT that ends the active segment.
+func (t *Tail) metaSum() uint64 {
+	if t.hasDropped {
+		return 0
+	}
+	return segment.SumMeta(t.active.Header().Salt, cmp.Or(t.written.meta, &codec.Meta{}).Stored)
 }
 
 // closingFront returns the last FRONT of this run. With Early, it first leaves a segment for the next run.

@@ -107,6 +107,7 @@ func (t *Tail) follow(w *segment.Writer, opening segment.Opening, at int) {
 		t.before = pin
 	}
 	t.dropped = append(t.dropped, list[at+1:]...)
+	t.hasDropped = t.hasDropped || len(t.dropped) > 0
 	t.next.Segments = slices.Concat(list[:at+1], chain.List{t.chain.Writing(w)})
 	t.next.Relisted = true
 	t.active, t.pin, t.irregular = w, segment.Pin{}, opening.Irregular

@@ -67,8 +67,9 @@ type Tail struct {
 	resetTo LSN       // of the next record after it
 	dirty   time.Time // with synced.seq < written.seq: when the oldest unsynced op was written
 
-	next    chain.Update     // what readers will see; next.Segments has all segments as written
-	dropped []*chain.Segment // by truncations that may not be durable yet
+	next       chain.Update     // what readers will see; next.Segments has all segments as written
+	dropped    []*chain.Segment // by truncations that may not be durable yet
+	hasDropped bool             // dropped has had a segment since Open
 
 	front     segment.Front // as it is in the file
 	frontFile vfs.File

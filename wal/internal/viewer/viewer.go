@@ -197,6 +197,10 @@ func (v *Viewer) examine(now dirState) error {
 	if len(plan.Report.Unreadable) > 0 {
 		v.restsUntil = time.Now().Add(refusedFor * time.Since(began))
 	}
+	if plan.Hidden != nil && plan.Front.Log == v.log && plan.Report.Last <= v.chain.Last.Load() { // readers keep what they have seen
+		v.noteHidden(plan)
+		return nil
+	}
 	end, same := v.continues(plan)
 	v.note(now, plan)
 	if same {
@@ -216,10 +220,7 @@ func (v *Viewer) note(s dirState, plan *recovery.Plan) {
 		v.last = plan.Last.ID
 	}
 	v.ended, v.undecoded = plan.Front.Ended, false
-	v.hidden = nil
-	if plan.Hidden != nil {
-		v.hidden = fmt.Errorf("wal: a bad sector may hide the end of the log: %w", plan.Hidden)
-	}
+	v.noteHidden(plan)
 	v.remember(s)
 	if found := plan.Report.Corruptions; len(found) == 0 {
 		v.cfg.Mode = recovery.Strict // the whole log verifies: next time only its end must be read
@@ -228,6 +229,13 @@ func (v *Viewer) note(s dirState, plan *recovery.Plan) {
 	}
 	v.examineEvery = min(max(ExamineEvery, 2*v.examineEvery), examineMost)
 	v.examineAt = time.Now().Add(v.examineEvery)
+}
+
+func (v *Viewer) noteHidden(plan *recovery.Plan) {
+	v.hidden = nil
+	if plan.Hidden != nil {
+		v.hidden = fmt.Errorf("wal: a bad sector may hide the end of the log: %w", plan.Hidden)
+	}
 }
 
 // report notes err, the result of a look. Failure returns it once it has lasted for Patience.
