@@ -37,16 +37,24 @@ func RebuildHeader(cfg Config, id uint64) (segment.Header, error) {
 // rebuildHeader sets c.Header, whose read has failed with cause. It returns cause if it finds no salt that fits.
 func (c *candidate) rebuildHeader(cause error) error {
 	p := c.plan
-	_, _ = p.cfg.holes.of(c.ID).Around(c.file).ReadAt(make([]byte, min(c.Size, segment.HeaderSize)), 0) // for the report
-	fits := func(salt uint64) bool { return c.RebuildHeader(p.Front.Log, c.ID, salt, c.Size) }
-	if fits(p.Front.NewestSalt) || fits(p.Front.End.Salt) {
-		return nil
-	}
-	if pin, _ := p.pinOf(c.ID); fits(pin.Salt) || fits(p.sealBefore(c.ID).NextSalt) {
-		return nil
-	}
+	around := p.cfg.holes.of(c.ID).Around(c.file)
+	_, _ = around.ReadAt(make([]byte, min(c.Size, segment.HeaderSize+segment.GroupHeaderSize)), 0) // notes the holes
+	guess := segment.Header{Log: p.Front.Log, ID: c.ID, Unit: 8, Compat: segment.CompatReused}
 	if p.hasNoGroupAt(c.ID, segment.HeaderSize) { // the file is unused, so any salt will do
-		c.Header = segment.Header{Log: p.Front.Log, ID: c.ID, Unit: 8, Compat: segment.CompatReused}
+		c.Header = guess
+		return nil
+	}
+	fits := func(salt uint64) bool {
+		if !p.cfg.holes.has(c.ID, segment.HeaderSize, segment.HeaderSize+segment.GroupHeaderSize) {
+			return c.RebuildHeader(p.Front.Log, c.ID, salt, c.Size)
+		}
+		c.Header = guess
+		c.Header.Salt = salt
+		later, _ := new(segment.Scanner).Claims(&segment.File{ReaderAt: around, Header: c.Header}, segment.HeaderSize, c.Size)
+		return later.Headers > 0
+	}
+	pin, _ := p.pinOf(c.ID)
+	if fits(cmp.Or(pin.Salt, p.Front.NewestSalt)) || fits(p.sealBefore(c.ID).NextSalt) {
 		return nil
 	}
 	return cause

@@ -15,8 +15,9 @@ func TestErrorsHaveTheTextsOfTheDocuments(t *testing.T) {
 	document, err := os.ReadFile("../docs/library/operating.md")
 	require.NoError(t, err)
 	errs := map[string]string{
-		"ErrCorrupt": (&wal.CorruptError{Path: "log/1.seg"}).Error() + (&wal.CorruptError{Path: "log/FRONT"}).Error(),
-		"ErrVersion": (&segment.VersionError{Path: "log/FRONT"}).Error(),
+		"ErrCorrupt":    (&wal.CorruptError{Path: "log/1.seg"}).Error() + (&wal.CorruptError{Path: "log/FRONT"}).Error(),
+		"ErrUnreadable": (&wal.UnreadableError{Path: "log/1.seg"}).Error(),
+		"ErrVersion":    (&segment.VersionError{Path: "log/FRONT"}).Error(),
 	}
 	for name, err := range map[string]error{
 		"ErrUnknownOutcome": wal.ErrUnknownOutcome, "ErrFailed": wal.ErrFailed, "ErrNoSpace": wal.ErrNoSpace, "ErrNotReady": wal.ErrNotReady,

@@ -283,6 +283,20 @@ func TestTruncateFrontPassesABadSector(t *testing.T) {
 	})
 }
 
+func TestBadSectorsInAWholeHeadCostOnlyTheirRecords(t *testing.T) {
+	bubble(t, Options{}, func(t *testing.T, l *testLog) {
+		l.fill(10).moreSegments(1)
+		l.fill(200).moreSegments(1)
+		l.close()
+		l = l.on((&sector{path: segment2, size: 2 * page}).on(l.fs))
+		var e *UnreadableError
+		require.ErrorAs(t, second(collect(l.Records(1))), &e)
+		require.Equal(t, LSN(11), e.LSN)
+		require.Less(t, e.Next, LSN(50))
+		l.holds(e.Next, 212)
+	})
+}
+
 func TestABadSectorInTheZerosAfterTheEndCostsNothing(t *testing.T) {
 	bubble(t, Options{}, func(t *testing.T, l *testLog) {
 		s := &sector{path: segment1, off: 3 * page, size: page}
