@@ -240,8 +240,8 @@ func TestAReadOnlyLogShowsAllThatIsNotInABadSector(t *testing.T) {
 			o := p.opts
 			o.FS, o.ReadOnly = s.on(p.mem.Clone()), true
 			l, err := Open("log", &o)
-			if err != nil && s.path == p.newest() && s.off == segment.HeaderSize && strings.HasSuffix(t.Name(), "truncated/killed") {
-				require.ErrorIs(t, err, ErrUnreadable) // a truncation may have dropped the short segment before it
+			if err != nil && s.path == p.newest() && s.off == segment.HeaderSize && !o.PassDamage && strings.Contains(t.Name(), "truncated") {
+				require.ErrorIs(t, err, ErrUnreadable) // nothing else in it verifies, so it may have truncated any record
 				continue
 			}
 			require.NoError(t, err, "%v", s)
