@@ -160,7 +160,7 @@ func (k *Kind) Check(meta []byte, first, last segment.LSN) error {
 func Check(meta []byte, first, last segment.LSN) error { return Of(meta).Check(meta, first, last) }
 
 // LivesWithGaps reports whether the owner can go on with a log that lacks records between others.
-func (k *Kind) LivesWithGaps() bool { return k == Plain || k.KeepsLSNs() }
+func (k *Kind) LivesWithGaps() bool { return k.OnDamage == Opens && !k.HasVotes || k.KeepsLSNs() }
 
 // KeepsLSNs reports whether the owner finds its records by their LSNs, and takes an empty one for a damaged one.
 func (k *Kind) KeepsLSNs() bool { return k.HasStreams || k.OnDamage == Passes }
