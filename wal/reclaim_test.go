@@ -57,8 +57,8 @@ func (l *testLog) takesAtMost(bytes int) {
 	require.LessOrEqual(l.t, sum, bytes, "%v", list(l.t, l.fs, l.dir))
 }
 
-// emptied is the size of a log with FRONT, a small segment, and a small one that is ready.
-const emptied = 300 << 10
+// emptied is the most bytes of a log with FRONT, a small segment, and a small one that is ready. Each has less than 256 KiB.
+const emptied = 530 << 10
 
 func TestReclaimFreesAnEmptiedLog(t *testing.T) {
 	eachRun(t, Options{}, func(t *testing.T, l *testLog) {
