@@ -167,7 +167,17 @@ func (u *Unreadable) GapRefusal() error {
 
 // startsWithGaps reports whether the owner certainly does without the records in the sectors.
 func (u *Unreadable) startsWithGaps() bool {
+	if u.stopsReplay() {
+		return false
+	}
 	return u.Kind.LivesWithGaps() || u.opens || *u.outlook == starts || u.drafted.Refusal() == nil
+}
+
+// stopsReplay reports whether the owner reads across a gap at its start. A reader passes a bad sector that has
+// no record, but not the zeros in its place.
+func (u *Unreadable) stopsReplay() bool {
+	isReplayed := func(gap recovery.Piece) bool { return gap.Last < gap.LSN && gap.LSN > u.Kind.Oldest(u.newestMeta()) }
+	return u.Kind.OnDamage == kind.Replays && u.stopsReaders() && slices.ContainsFunc(u.cost.Gaps, isReplayed)
 }
 
 // Summary says in a sentence what is left after a repair.
