@@ -96,6 +96,7 @@ func TestReclaimKeepsWhatAnArchiveLacks(t *testing.T) {
 		require.Equal(t, oldest, l.Segments()[0].ID)
 		l.chain.Keeps.Remove(keep)
 		l.reclaim()
+		l.settle() // the file HOLDS goes in the background
 		l.takesAtMost(emptied)
 	})
 }
