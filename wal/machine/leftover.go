@@ -18,12 +18,13 @@ func (m *core) countLeftover() {
 }
 
 // segmentBytes returns the bytes that the segments since the last save count as. Older ones are only there for a hold or an
-// archive, or until the first call. Another save would not free them.
+// archive, or until the first call. Another save would not free them, nor the empty segment after the last record.
 func (m *core) segmentBytes() (bytes int64) {
 	saved := max(m.mu.root.Covered, m.mu.root.Last)
+	last := m.log.files().LastLSN()
 	least := max(m.threshold()/mostSegments, segment.HeaderSize)
 	for _, s := range m.log.files().Segments() {
-		if s.First > saved {
+		if saved < s.First && s.First <= last {
 			bytes += max(s.Size, least)
 		}
 	}

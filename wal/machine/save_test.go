@@ -233,6 +233,15 @@ func TestShortRunsLeaveFewFiles(t *testing.T) {
 	}
 }
 
+func TestALogWithoutRecordsMakesNoSaveDue(t *testing.T) {
+	onLog(t, "new", func(t *testing.T, s *site) {
+		s.opts.SaveAfter = 1
+		s.open()
+		s.close()
+		require.Zero(t, s.Stats().Saves)
+	})
+}
+
 func TestHeldSegmentsMakeNoSaveDue(t *testing.T) {
 	onLog(t, "after a save", func(t *testing.T, s *site) {
 		s.opts.SaveAfter = 64 << 10
