@@ -21,8 +21,8 @@ func (q *Queue) dropExcess(keep ID) {
 	if q.isOver() {
 		most := q.opts.MaxBytes - min(q.opts.MaxBytes/64, 1<<20) // so not each Put has to search
 		front, err := firstKept(q.front(), keep, func(id ID) (bool, error) {
-			stored, err := q.bytesForLimit(id)
-			return stored <= most, err
+			stored, unsure, err := q.bytesForLimit(id)
+			return stored-unsure <= most, err
 		})
 		q.reportInexact("MaxBytes", err)
 		q.dropBefore(front)

@@ -162,7 +162,7 @@ func (q *Queue) measure() error {
 // usageFrom reads only what the limits need.
 func (q *Queue) usageFrom(front ID) (stored int64, oldest time.Time, err error) {
 	if q.opts.MaxBytes > 0 {
-		stored, err = q.bytesForLimit(front)
+		stored, _, err = q.bytesForLimit(front)
 	}
 	if err == nil && q.opts.MaxAge > 0 && !q.expires() {
 		oldest, err = q.timeForLimit(front)
@@ -171,13 +171,13 @@ func (q *Queue) usageFrom(front ID) (stored int64, oldest time.Time, err error) 
 }
 
 // bytesForLimit is Chain.BytesFrom, which may count too much beside a bad sector.
-func (q *Queue) bytesForLimit(id ID) (int64, error) {
+func (q *Queue) bytesForLimit(id ID) (stored, unsure int64, err error) {
 	before, _ := q.inside.Chain.Sectors.Stats()
-	stored, err := q.inside.Chain.BytesFrom(id)
+	stored, unsure, err = q.inside.Chain.BytesFrom(id)
 	if after, readErr := q.inside.Chain.Sectors.Stats(); after > before {
 		q.reportInexact("MaxBytes", readErr)
 	}
-	return stored, err
+	return stored, unsure, err
 }
 
 // timeForLimit is timeNear. An unreadable item has the age of a later one, and none if there is no such item.

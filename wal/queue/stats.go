@@ -134,7 +134,7 @@ func (s items) complete(stats *Stats, timeOf func(ID) (time.Time, error)) (err e
 			continue
 		}
 		var sizeErr, timeErr error
-		b.Bytes, sizeErr = s.inside.Chain.BytesFrom(b.First)
+		b.Bytes, _, sizeErr = s.inside.Chain.BytesFrom(b.First)
 		b.Oldest, timeErr = timeOf(b.First)
 		err = cmp.Or(err, timeErr, sizeErr)
 	}

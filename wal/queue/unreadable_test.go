@@ -378,3 +378,18 @@ func TestSavesGoAroundASectorThatFailsWhileTheQueueRuns(t *testing.T) {
 		require.Equal(t, ids{2, 3}, r.take("a"))
 	})
 }
+
+func TestAnOutageOfAllReadsDropsNoItem(t *testing.T) {
+	run(t, queue.Options{MaxBytes: 400_000, WhenFull: queue.DropOldest, Log: wal.Options{SegmentSize: 16 << 10}}, func(t *testing.T, r *rig) {
+		for range 300 {
+			r.put(1, 1000)
+		}
+		r.restart()
+		r.disk.Fail(waltest.Fault{Sticky: true, Match: func(c waltest.Call) bool { return c.Op == waltest.Read }})
+		r.put(1, 1000)
+		r.disk.Heal()
+		require.Zero(t, r.stats().Dropped, "items of a queue that has room")
+		r.put(100, 1000)
+		require.LessOrEqual(t, r.stats().Bytes, r.opts.MaxBytes, "once the disk reads again")
+	})
+}

@@ -46,9 +46,12 @@ func (l List) LoadFrom(first LSN) error {
 
 // BytesFrom returns the bytes from record lsn to the end of the log, without the heads and seals of the segments. It reads
 // that record, and loads the later segments. Damage and bad sectors make the result less exact, and are no errors.
-func (c *Chain) BytesFrom(lsn LSN) (size int64, err error) {
+//
+// unsure is the part of size in unreadable segments that may lie before the record. While the disk fails all reads, it may be
+// the whole log.
+func (c *Chain) BytesFrom(lsn LSN) (size, unsure int64, err error) {
 	if lsn > c.Last.Load() {
-		return 0, nil
+		return 0, 0, nil
 	}
 	list := *c.List()
 	for at := range slices.Backward(list) {
@@ -58,16 +61,18 @@ func (c *Chain) BytesFrom(lsn LSN) (size int64, err error) {
 		case errors.Is(err, segment.ErrUnreadable):
 			info, _ := list[at].stat()
 			size += info.Size
+			unsure += info.Size
 		case err != nil:
-			return 0, err
+			return 0, 0, err
 		case s.Base() > lsn:
 			size += max(0, s.End.Load()-max(s.First.End, segment.HeaderSize))
+			unsure = 0
 		default:
 			off, err := s.offsetOf(lsn)
-			return size + s.End.Load() - off, err
+			return size + s.End.Load() - off, unsure, err
 		}
 	}
-	return size, nil
+	return size, unsure, nil
 }
 
 // locator has the buffers of offsetOf.
