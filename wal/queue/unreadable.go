@@ -89,13 +89,20 @@ func (c *Consumer) setAside(id ID, began time.Time, err error) {
 func (c *Consumer) rereadNow() bool {
 	c.q.mu.Lock()
 	defer c.q.mu.Unlock()
-	if len(c.cursor.unreadable) == 0 {
+	at := c.cursor
+	if len(at.unreadable) == 0 {
 		return false
 	}
 	now := time.Now()
-	for id := range c.cursor.unreadable {
-		c.cursor.handBack(id, now, 0)
+	for i, r := range at.repeats { // handBack would move the whole list for each of thousands
+		if at.unreadable[r.id] != nil {
+			p, _ := at.find(r.id)
+			at.pending[p].due = now
+			at.repeats[i].due = now
+		}
 	}
+	slices.SortFunc(at.repeats, repeat.compare)
+	at.newUntil = time.Time{}
 	return true
 }
 
