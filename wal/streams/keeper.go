@@ -38,6 +38,7 @@ type keeper struct {
 	census  int64         // table.dropped at the last census
 	refused uint64        // Stats.NoSpace of the log then
 	wasFull bool          // the disk was full then, so the set has dropped all that it could
+	givesUp bool          // a caller waits for the work, and accepts the loss of the records in bad sectors
 	held    held
 }
 

@@ -102,9 +102,9 @@ func (m *mover) move(ctx context.Context, st *Stream, lsn LSN, p place) error {
 	return m.flush(ctx)
 }
 
-// takesForLost reports whether the set gives up a record whose read has failed with err.
+// takesForLost reports whether the set gives up a record whose read has failed with err. The caller has the keeper's turn.
 func (s *Set) takesForLost(err error) bool {
-	return errors.Is(err, wal.ErrCorrupt) || s.options.AcceptLoss && errors.Is(err, wal.ErrUnreadable)
+	return errors.Is(err, wal.ErrCorrupt) || s.keeper.givesUp && errors.Is(err, wal.ErrUnreadable)
 }
 
 func (m *mover) flush(ctx context.Context) error {

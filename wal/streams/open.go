@@ -35,8 +35,8 @@ type Options struct {
 	// AcceptLoss also lets the set drop a segment in which more than 256 live records are damaged. And
 	// it accepts the loss of the records that the set has given up so far, so that copies succeed again.
 	//
-	// With AcceptLoss, the set takes a bad sector for damage. So it gives up the changes and the records there,
-	// although the disk may return them later. It gives up nothing for a missing key.
+	// With AcceptLoss, Open gives up the changes in a bad sector, and Reclaim and Rewrite give up the records there,
+	// although the disk may return them later. The background work does not. Nothing is given up for a missing key.
 	//
 	// A raft node must not go on under its old identity after that.
 	AcceptLoss bool

@@ -75,8 +75,10 @@ func (s *Set) onDemand(ctx context.Context, work func(context.Context) error) er
 	defer context.AfterFunc(s.keeper.ctx, cancel)()
 	err := s.withTurn(ctx, func(ctx context.Context) error {
 		s.settle(s.newest())
+		s.keeper.givesUp = s.options.AcceptLoss
 		s.retryStuck(0)
 		err := work(ctx)
+		s.keeper.givesUp = false
 		s.noteHeld()
 		if s.lookEvery() > 0 {
 			s.keeper.kick()

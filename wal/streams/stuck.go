@@ -86,7 +86,7 @@ func (s *Set) oldestStuck() (located, error) {
 	return k.records[0], k.err
 }
 
-// retryStuck forgets the stuck records once they are dropped, or the oldest one can be read. The pause between two
+// retryStuck forgets the stuck records once they are dropped, or the oldest one can be read or given up. The pause between two
 // reads of that record doubles, up to most. The caller has the keeper's turn.
 func (s *Set) retryStuck(most time.Duration) {
 	s.mu.Lock()
@@ -100,7 +100,7 @@ func (s *Set) retryStuck(most time.Duration) {
 		return
 	}
 	if stays != nil {
-		if _, err := s.log.Read(r.pos, nil); !mayHeal(err) {
+		if _, err := s.log.Read(r.pos, nil); !mayHeal(err) || s.takesForLost(err) {
 			stays = nil
 		}
 	}

@@ -76,6 +76,7 @@ func TestBadSectorHoldsTheLogLoudlyUntilARemedy(t *testing.T) {
 		"Options.AcceptLoss and call Reclaim": func(w *world) *world {
 			w.opts.AcceptLoss = true
 			w = w.reopen()
+			synctest.Wait() // the background work meets the sector first
 			w.ok(w.Reclaim(never))
 			w.opts.AcceptLoss = false
 			w = w.reopen()
@@ -267,4 +268,17 @@ func TestRewriteLetsACheckpointPassABadPageWithDeadRecords(t *testing.T) {
 	require.ErrorContains(t, err, "Set.Rewrite")
 	w.ok(w.Rewrite(never))
 	w.ok(w.Checkpoint("copy"))
+}
+
+// A program may leave AcceptLoss on, and the disk may be back in a minute.
+func TestBackgroundGivesUpNoUnreadableRecordEvenWithAcceptLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := stuckWorld(t, new(bytes.Buffer))
+		w.opts.AcceptLoss = true
+		w = w.reopen()
+		w.spin()
+		w = w.reopen()
+		w.disk.Heal()
+		require.Contains(t, w.text(), "a 1: <idle> <idle>; b 1: <idle>;", "once the disk reads again")
+	})
 }
