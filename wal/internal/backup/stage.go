@@ -95,7 +95,8 @@ func (t *target) stageSegment(img *image, end segment.Pin) error {
 			return err
 		}
 		err = t.stageWhole(f, s, end)
-		if !errors.Is(err, segment.ErrUnreadable) {
+		mayBeDropped := errors.Is(err, segment.ErrCorrupt) && s.First.Base < img.front.First // as the zeros of stageReadable are
+		if !errors.Is(err, segment.ErrUnreadable) && !mayBeDropped {
 			return err
 		}
 		if failed := t.stageReadable(img, f, s, end); !errors.Is(failed, segment.ErrCorrupt) {

@@ -109,6 +109,19 @@ func TestBackupGoesOnOnceTheRecordsOfABadPageAreDropped(t *testing.T) {
 	require.NoError(t, err)
 }
 
+func TestBackupWithZerosForDroppedRecordsCanBeBackedUp(t *testing.T) {
+	l, disk := paged(t, 40)
+	badpage.With(t, disk, "log", "<25>").Fail(disk)
+	_, err := l.Checkpoint("restored")
+	require.NoError(t, err)
+	restored, err := openOn(disk, "restored", false)
+	require.NoError(t, err)
+	defer restored.Close()
+	_, err = restored.Checkpoint("copy")
+	require.NoError(t, err, "the restored log has all its records")
+	restoresFrom(t, disk, 40)
+}
+
 func TestUnreadableSidecarIsNotBlamedOnTheLog(t *testing.T) {
 	l, disk := paged(t, 1)
 	f, err := disk.OpenFile("log/state", os.O_CREATE|os.O_RDWR, 0o600)
