@@ -166,31 +166,55 @@ func TestBadSectorAtTheFrontOfAFullDiskGivesUpNoItem(t *testing.T) {
 	})
 }
 
+func set(key string, value []byte) store.Op { return store.Op{Verb: store.Set, Key: key, Value: value} }
+
+// runOps is one run of a receiver, with a batch for each op. It returns their values.
+func runOps(t *testing.T, d *waltest.Disk, batches ...store.Op) (values [][]byte) {
+	c, err := Open("store", store.Options{FS: d.FS(), SegmentSize: 1 << 20, SyncAll: true}, func(error) {})
+	require.NoError(t, err)
+	defer c.Close()
+	for _, op := range batches {
+		ops := []store.Op{op}
+		require.NoError(t, c.Batch(ops))
+		values = append(values, ops[0].Value)
+	}
+	return values
+}
+
 func TestBadSectorGivesUpNoNamedValue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := waltest.New(512)
-		set := func(key string, value []byte) store.Op { return store.Op{Verb: store.Set, Key: key, Value: value} }
-		run := func(batches ...store.Op) (values [][]byte) {
-			c, err := Open("store", store.Options{FS: d.FS(), SegmentSize: 1 << 20, SyncAll: true}, func(error) {})
-			require.NoError(t, err)
-			defer c.Close()
-			for _, op := range batches {
-				ops := []store.Op{op}
-				require.NoError(t, c.Batch(ops))
-				values = append(values, ops[0].Value)
-			}
-			return values
-		}
 		padding := set("padding", make([]byte, 4000))
-		run(set("kept", payload(0)), padding, set("kept", payload(1)), set("deleted", payload(2)), padding, padding)
+		runOps(t, d, set("kept", payload(0)), padding, set("kept", payload(1)), set("deleted", payload(2)), padding, padding)
 		path, off := placeOf(t, d, payload(1))
 		spoilPage(d, path, off/4096*4096)
 
-		require.Equal(t, [][]byte{payload(0), nil}, run(store.Op{Key: "kept"}, store.Op{Key: "deleted"}))
-		run(store.Op{Verb: store.Delete, Key: "deleted"})
-		run(slices.Repeat([]store.Op{set("padding", make([]byte, 1<<19))}, 8)...)
+		require.Equal(t, [][]byte{payload(0), nil}, runOps(t, d, store.Op{Key: "kept"}, store.Op{Key: "deleted"}))
+		runOps(t, d, store.Op{Verb: store.Delete, Key: "deleted"})
+		runOps(t, d, slices.Repeat([]store.Op{set("padding", make([]byte, 1<<19))}, 8)...)
 		d.Heal()
-		require.Equal(t, [][]byte{payload(1), nil}, run(store.Op{Key: "kept"}, store.Op{Key: "deleted"}), "once the disk reads again")
+		require.Equal(t, [][]byte{payload(1), nil}, runOps(t, d, store.Op{Key: "kept"}, store.Op{Key: "deleted"}), "once the disk reads again")
+	})
+}
+
+// A copy of the older value would come after the hidden one, and replace it for good.
+func TestBadSectorRevivesNoOlderValue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := waltest.New(512)
+		padding := set("padding", make([]byte, 4000))
+		s, err := store.Open("store", store.Options{FS: d.FS(), SegmentSize: 1 << 20, SyncAll: true})
+		require.NoError(t, err)
+		garbage := slices.Repeat([]store.Op{set("padding", make([]byte, 1<<19))}, 6)
+		newest := []store.Op{set("not worth a copy", make([]byte, 1<<20)), padding, padding, set("kept", payload(1)), padding, padding}
+		for _, op := range slices.Concat([]store.Op{set("kept", payload(0))}, garbage, newest) {
+			require.NoError(t, s.Batch([]store.Op{op}))
+		}
+		require.NoError(t, s.Close()) // as after a kill, it has freed nothing
+		path, off := placeOf(t, d, payload(1))
+		spoilPage(d, path, off/4096*4096)
+		runOps(t, d)
+		d.Heal()
+		require.Equal(t, [][]byte{payload(1)}, runOps(t, d, store.Op{Key: "kept"}), "once the disk reads again")
 	})
 }
 

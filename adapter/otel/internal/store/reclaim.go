@@ -12,8 +12,10 @@ import (
 func (s *Store) reclaim() error {
 	segments := s.log.Segments()
 	dead, worthwhile := s.chooseFronts(segments)
-	if hidden := s.firstHidden(); hidden != nil && hidden.place.from.lsn < worthwhile {
-		return errors.Join(hidden, s.truncate(segments, min(dead, hidden.place.from.lsn)))
+	if hidden := s.firstHidden(); hidden != nil { // it may have newer values, which copies of the old ones would replace
+		if front := min(dead, hidden.place.from.lsn); front < worthwhile {
+			return errors.Join(hidden, s.truncate(segments, front))
+		}
 	}
 	if err := s.truncate(segments, dead); err != nil || worthwhile == dead || len(s.pending.byKey) > 0 {
 		return err

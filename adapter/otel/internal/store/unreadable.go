@@ -73,8 +73,8 @@ func (s *Store) noteUnreadable(place run, values uint64, f failure) *Unreadable 
 	return u
 }
 
-// hide notes records that Open could not read. Until an Open reads them, the store writes no snapshot and truncates
-// nothing beyond them. This guarantees that each Open tries them again.
+// hide notes records that Open could not read. Until an Open reads them, the store writes no snapshot, copies no
+// value, and truncates nothing beyond them. This guarantees that each Open tries them again.
 func (s *Store) hide(place run, f failure) {
 	if place.size() == 0 {
 		place.from.key = place.to.key
