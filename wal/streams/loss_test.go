@@ -145,6 +145,16 @@ func TestFullDiskGetsTheSpaceOfAnEarlierTruncation(t *testing.T) {
 	})
 }
 
+func TestReclaimAfterAKillNeedsNoNewSegment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, wal.Options{})
+		w.add("a", "live")
+		disk := w.copyOfDisk()
+		disk.Fail(waltest.Fault{Sticky: true, Err: syscall.ENOSPC, Match: func(c waltest.Call) bool { return c.Op == waltest.Create }})
+		require.NoError(t, w.on(disk).Reclaim(t.Context()))
+	})
+}
+
 // Once a smaller append has followed a refused one, neither Err nor a hook of the log says that the disk is full.
 func TestDiskThatIsFullOnlyForLargeAppendsGetsItsSpaceBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -24,7 +24,10 @@ import (
 // stay. The error is then [wal.ErrUnreadable] or [wal.ErrKey], and names the stream. No error loses a record.
 func (s *Set) Reclaim(ctx context.Context) error {
 	return s.onDemand(ctx, func(ctx context.Context) error {
-		if err := errors.Join(s.log.Rotate(), s.relieve(ctx)); err != nil {
+		if err := s.log.Rotate(); err != nil && !errors.Is(err, wal.ErrNoSpace) { // the older segments can still go
+			return err
+		}
+		if err := s.relieve(ctx); err != nil {
 			return err
 		}
 		c := s.takeCensus()
