@@ -330,6 +330,31 @@ func TestCrashDuringTheRepairOfABadSectorHidesNoLoss(t *testing.T) {
 	})
 }
 
+// The first sector makes the segment damaged. The second one must still not look like a torn write.
+func TestRepairKeepsTheRecordsAfterASecondSectorInTheLastWrite(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		mem := memfs.NewMem()
+		l := must(wal.Open(dir, &wal.Options{FS: mem}))
+		defer l.Close()
+		setMeta(t, l, "meta")
+		var last wal.Batch
+		for lsn := wal.LSN(1); lsn <= longLast; lsn++ {
+			if lsn > 40 {
+				last.Add([]byte(longRecord(lsn)))
+			} else {
+				appendAll(t, l, longRecord(lsn))
+			}
+		}
+		must(l.AppendBatch(&last))
+		killed := mem.Clone()
+		first, second := sectorWith(t, killed, "<20>"), sectorWith(t, killed, "<50>")
+		hidden := append(hiddenBy(t, killed, first), hiddenBy(t, killed, second)...)
+		fsys := first.on(second.on(killed))
+		out := obey(t, fsys, dir)
+		require.Equal(t, hidden, lacking(t, fsys, out), out)
+	})
+}
+
 // A crash may come before the owner has seen the zeros. They must look like damage by themselves.
 func TestZerosAtTheEndOfAQueueAreNoCleanEnd(t *testing.T) {
 	inStillTime(t, func(t *testing.T) {

@@ -169,16 +169,17 @@ func (d *Dir) isSealed(end segment.Pin) bool {
 // showLostEnd keeps the zeros in a draft from looking like the end of the log, or like a torn tail. Its header then
 // says that the file was larger. So a recovery finds it cut short, and knows that records may be missing.
 func (d *Dir) showLostEnd(cfg recovery.Config, cost Cost) error {
+	cfg.PassDamage = true // otherwise an earlier gap would end the examination
 	plan, err := recovery.Examine(cfg)
 	if err != nil || plan.Refusal() != nil {
 		return err
 	}
-	for _, path := range d.Paths() {
-		id, _ := segment.ParseName(filepath.Base(path))
-		if !cost.IsIn(path) || id < plan.Pin.ID {
+	for _, gap := range cost.Gaps {
+		id, _ := segment.ParseName(filepath.Base(gap.Path))
+		if id < plan.Pin.ID || id == plan.Pin.ID && gap.Offset < plan.Pin.Length {
 			continue
 		}
-		if err := d.enlarge(path, id); err != nil {
+		if err := d.enlarge(gap.Path, id); err != nil {
 			return err
 		}
 	}
