@@ -352,6 +352,7 @@ func TestRepairKeepsTheRecordsAfterASecondSectorInTheLastWrite(t *testing.T) {
 		fsys := first.on(second.on(killed))
 		out := obey(t, fsys, dir)
 		require.Equal(t, hidden, lacking(t, fsys, out), out)
+		answers(t, fsys, "backup log new", exitCorrupt, "is damaged")
 	})
 }
 

@@ -217,7 +217,7 @@ func (r *repairer) reportReplaced(ctx context.Context, done *target) (Result, er
 	}
 	result.Loss = ""
 	result.Summary = "the log has no bad sector any more, and the program can start"
-	result.Advice = []string{"Zeros are in the place of those bytes. Until the log drops that segment, verify reports them as damage."}
+	result.Advice = []string{"Zeros are in the place of those bytes. Until the log drops that segment, verify reports them as damage, and a new backup fails."}
 	if u := done.sectors.givenUp; u != nil {
 		result.Advice = append(result.Advice, u.GapConsequences()...)
 	}

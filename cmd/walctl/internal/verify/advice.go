@@ -60,7 +60,7 @@ func (l Loss) rescueAdvice() []string {
 }
 
 const (
-	passKeysForStreams = "To see what the streams have lost, pass -keys."
+	passKeysForStreams = "To see what the streams have lost, and what to do, pass -keys."
 	passKeysForOwner   = "The meta is encrypted, so nothing says whose log this is. To learn what its program can do, pass -keys."
 )
 

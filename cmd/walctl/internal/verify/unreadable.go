@@ -268,6 +268,9 @@ func openNote(o outlook, refusal error, k *kind.Kind) string {
 		return "Open succeeds. Only reads that need these bytes fail."
 	case o == refuses:
 		return "The program does not open the log, since it needs these records at its start."
+	case k.HasStreams:
+		return "The set opens unless the sector hides one of its changes. " +
+			"A state machine in it starts only if it has these records elsewhere, or does not need them."
 	}
 	return fmt.Sprintf("The log has %s. Its program starts only if it has these records elsewhere, or does not need them.", k.Name)
 }
