@@ -37,8 +37,8 @@ part crashes 'crashes, damage and kills at scale ci' crashes_at_ci "$root"
 part model 'the log against its model, and linearizable histories' 'go test -C fuzz/model . -scale ci -timeout 30m' fuzz/model "$log fuzz/oracle"
 part operator "each remedy that walctl prints, after each damage to each kind of log, and real bad sectors" obey_walctl 'bench/engines/operator bench/engines/internal/baddisk bench/engines/go.mod' "$log cmd adapter fuzz/refdecoder"
 part old-age '2,000 short runs of each kind of log, on ext4, XFS and btrfs' old_age 'bench/engines/oldage bench/engines/go.mod' "$log adapter"
-part machines '20,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine' 'cmd fuzz/combined fuzz/oracle' "$log"
-part queues '20,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue' 'cmd fuzz/combined fuzz/oracle' "$log"
+part machines '8,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine 4000' 'cmd fuzz/combined fuzz/oracle' "$log"
+part queues '8,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue 4000' 'cmd fuzz/combined fuzz/oracle' "$log"
 part codecs 'the crash tests with five codecs' with_codecs 'fuzz :!fuzz/mutants adapter/compress' "$log"
 part kernel 'real file systems: power cuts, the simulated disk beside them, odd situations, and a soak' on_real_systems 'fuzz/kill fuzz/world fuzz/soak fuzz/histories' "$log"
 part nobody 'go test ./... with Go 1.27, as the user nobody, on a tmpfs, with a space in its path' as_nobody "$root"
@@ -80,6 +80,8 @@ long_part nested '1 million crashes during recovery' "go test ./fuzz $long_test 
 long_part kills '2,000 killed processes' "go test ./fuzz/kill $long_test -run KilledProcesses" "$root"
 long_part copies '10,000 histories each of backups and of archives' "go test ./wal/internal/backup ./wal/archive $long_test" "$log"
 long_part combinations '20,000 histories that combine the features of the library' long_combinations "cmd fuzz adapter/etcdraft $log"
+long_part all-machines '20,000 histories of state machines' 'combinations_of Machine 10000' 'cmd fuzz/combined fuzz/oracle' "$log"
+long_part all-queues '20,000 histories of queues' 'combinations_of Queue 10000' 'cmd fuzz/combined fuzz/oracle' "$log"
 long_part etcdraft "10,000 seeds of etcdraft's simulation" "go test -C adapter/etcdraft . $long_test -run Simulation" adapter/etcdraft "$log"
 for n in 1 2 3 4 5 6 7 8; do
 	long_part crash-$n '1,250,000 images of crashes' "go test ./fuzz $long_test -run EveryCrashState -states 1250000 -part $n/8" "$root"
@@ -153,10 +155,10 @@ log_at_ci() {
 
 crashes_at_ci() { TEST_SCALE=ci go test ./fuzz/... ./examples/... -timeout 30m; }
 
-# A history keeps only one processor busy, so two processes take half of the seeds each.
+# combinations_of KIND N: a history keeps only one processor busy, so two processes take N seeds each.
 combinations_of() {
 	printf '%s\n' 1 10001 | GOGC=400 xargs -P 2 -n 1 \
-		go test ./cmd/walctl -run "^Test${1}Combinations\$" -count 1 -cpu 1 -timeout 50m -v -scale long -combined.seed
+		go test ./cmd/walctl -run "^Test${1}Combinations\$" -count 1 -cpu 1 -timeout 50m -v -scale long -combined.histories "$2" -combined.seed
 }
 
 long_combinations() {

@@ -40,7 +40,7 @@ const (
 // order. err is io.EOF, or an error for which [IsUnreadable] is false. p should end within the file, since
 // a hole hides the end of the file too.
 //
-// A bad sector may take seconds to fail. So ReadAround tries a page that is bad as a whole only four times.
+// A bad sector may take seconds to fail. So ReadAround calls r only four times for a page that is bad as a whole.
 func ReadAround(r io.ReaderAt, p []byte, off int64) (n int, holes []Hole, err error) {
 	return (&around{file: r}).read(p, off)
 }

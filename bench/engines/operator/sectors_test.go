@@ -91,8 +91,8 @@ func (f file) sectorAt(off int64, labels map[uint64][]record) *sector {
 			}
 		}
 	}
-	// The header has the salt, and the opening says where the log has ended before. A seal of the segment before has both too.
-	isOnlyHead := !isSealed && (off == 0 || off == headersSize && f.ending == killed)
+	// The opening says where the log has ended before. So does a seal of the segment before.
+	isOnlyHead := !isSealed && off == headersSize && f.ending == killed
 	s.isAtEnd = isNewest && (isOnlyHead || !slices.ContainsFunc(f.groups(), func(g int) bool { return int64(g) >= end }))
 	return s
 }
