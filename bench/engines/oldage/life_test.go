@@ -40,8 +40,6 @@ type run struct {
 	liveRuns  int // that have written a live record
 }
 
-func (r run) writes() bool { return r.after != r.before }
-
 func (r run) record() []byte { return bytes.Repeat([]byte{'r'}, r.size) }
 
 // A life is a list of runs.

@@ -47,7 +47,6 @@ func TestAnItemInABadSectorStopsNoOther(t *testing.T) {
 	r := newRig(t)
 	disk := baddisk.New(t, "ext4")
 	r.dir = disk.Dir
-	withoutReadahead(t, disk.Dir)
 	r.start("one_consumer")
 	r.sendUntil(3000)
 	r.kill()
@@ -79,19 +78,6 @@ func TestAnItemInABadSectorStopsNoOther(t *testing.T) {
 	r.stop()
 	require.NotContains(t, r.output(), "cannot be read")
 	require.NoFileExists(t, segments[0])
-}
-
-// withoutReadahead makes the kernel read single pages from the device of dir. So a bad sector fails exactly one.
-func withoutReadahead(t *testing.T, dir string) {
-	run := func(command ...string) string {
-		out, err := exec.Command(command[0], command[1:]...).CombinedOutput()
-		require.NoError(t, err, "%s", out)
-		return strings.TrimSpace(string(out))
-	}
-	device := run("findmnt", "--noheadings", "--output", "SOURCE", dir)
-	before := run("blockdev", "--getra", device)
-	t.Cleanup(func() { run("blockdev", "--setra", before, device) })
-	run("blockdev", "--setra", "0", device)
 }
 
 func (r *rig) useKeys(digits ...string) {
