@@ -35,6 +35,6 @@ func TestBadPageInTheLogLosesNoBatch(t *testing.T) {
 			require.Equal(t, []int{all}, steps(t, db, 1), "%s at %d", page.Path, page.Off)
 			require.NoError(t, db.Close())
 		}
-		require.NotZero(t, opened)
+		require.Equal(t, isDamaged, opened == 0, "beside a bad sector, damage may be only what the disk hides")
 	}
 }
