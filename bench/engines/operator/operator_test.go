@@ -66,8 +66,8 @@ func TestTheObedientOperator(t *testing.T) {
 type tally struct {
 	incidents, remedies, succeeded int
 
-	// The incidents with a bad sector. At a start, the owner has refused some, and has lacked records after some.
-	places, refused, costly int
+	// The incidents with a bad sector. At a start, the owner has refused some, has lacked records after some, and has only reported some.
+	places, refused, costly, reported int
 }
 
 func (n *tally) add(op operator) {
@@ -80,8 +80,10 @@ func (n *tally) add(op operator) {
 	n.places++
 	if op.plain.refusal != nil {
 		n.refused++
-	} else if op.plain.damage != nil {
+	} else if op.plain.lacks(op.truth, op.truth) != nil {
 		n.costly++
+	} else if op.plain.damage != nil {
+		n.reported++
 	}
 }
 
@@ -115,9 +117,9 @@ func tryRow(t *testing.T, row string) (n tally) {
 		return n
 	}
 	t.Logf("%s: %d damages, %d remedies, %d of them with exit code 0, %d violations", row, n.incidents, n.remedies, n.succeeded, len(violations))
-	t.Logf("%s: %d bad sectors, %d stop a start, %d more cost records", row, n.places, n.refused, n.costly)
+	t.Logf("%s: %d bad sectors, %d stop a start, %d more cost records, %d more are only reported", row, n.places, n.refused, n.costly, n.reported)
 	if scale.Of(t) >= scale.CI && *only == "" {
-		assert.NotZero(t, n.refused+n.costly, "the owner has met no bad sector: see detours")
+		assert.NotZero(t, n.refused+n.costly+n.reported, "the owner has met no bad sector: see detours")
 	}
 	report(t, violations)
 	return n
