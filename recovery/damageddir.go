@@ -167,15 +167,18 @@ func (d *damagedDir) segment(id uint64, pin *segment.Pin) *damagedFile {
 		return best
 	}
 	for _, f := range d.found {
-		if f.lostHeader() && pin != nil && d.adopt(f, id, pin.Salt) {
-			return f
+		if f.lostHeader() && pin != nil && d.hasTrace(f, pin.Salt) {
+			return d.adopt(f, id, pin.Salt)
 		}
 		isNewest := f.id == id && id == d.front.Newest && errors.Is(f.err, segment.ErrUnreadable)
-		if isNewest && d.adopt(f, id, d.front.NewestSalt) {
-			return f
+		if isNewest && d.hasTrace(f, d.front.NewestSalt) {
+			return d.adopt(f, id, d.front.NewestSalt)
 		}
 	}
 	for _, f := range d.found {
+		if salt := d.saltOf(id, pin); salt != 0 && f.mayHideTraces(id) {
+			return d.adopt(f, id, salt)
+		}
 		if !f.known && f.id == id {
 			lost := *f // f may turn out to be another segment
 			return &lost
@@ -200,18 +203,47 @@ func (d *damagedDir) bestCopy(id uint64, pin *segment.Pin) (best *damagedFile) {
 	return best
 }
 
-// adopt gives f, whose header is lost, the header of segment id, if a group verifies with it.
-func (d *damagedDir) adopt(f *damagedFile, id, salt uint64) bool {
+// saltOf returns the salt that pin or FRONT names for segment id, or 0.
+func (d *damagedDir) saltOf(id uint64, pin *segment.Pin) uint64 {
+	switch {
+	case pin != nil:
+		return pin.Salt
+	case id == d.front.Newest:
+		return d.front.NewestSalt
+	}
+	return 0
+}
+
+// hasTrace reports whether a group of f, whose header is lost, verifies with that salt.
+func (d *damagedDir) hasTrace(f *damagedFile, salt uint64) bool {
 	if f.traces == nil {
 		d.reading(f, func() { f.traces = segment.FindTraces(f, f.size) })
 	}
-	if !slices.ContainsFunc(f.traces, func(t segment.Trace) bool { return t.Fits(salt) }) {
-		return false
+	return slices.ContainsFunc(f.traces, func(t segment.Trace) bool { return t.Fits(salt) })
+}
+
+// isAfter reports whether f, whose header is lost, is the segment that seal names. Something in f must verify, since a
+// restored log may keep a seal that names a segment of the original.
+func (d *damagedDir) isAfter(f *damagedFile, seal segment.Seal) bool {
+	fits := d.hasTrace(f, seal.NextSalt)
+	if fits || !f.mayHideTraces(seal.Next) {
+		return fits
 	}
+	d.reading(f, func() {
+		var s segment.Scanner
+		s.Start(&segment.File{ReaderAt: f, Header: segment.Header{Salt: seal.NextSalt, Unit: 8}}, f.size)
+		s.Between(seal.Last+1, 0)
+		fits = s.Next() != segment.StepEnd || s.Resume()
+	})
+	return fits
+}
+
+// adopt gives f, whose header is lost, the header of segment id. It returns f.
+func (d *damagedDir) adopt(f *damagedFile, id, salt uint64) *damagedFile {
 	f.Header = segment.Header{Log: d.front.Log, ID: id, Salt: salt, Unit: d.unit(f, salt), Compat: segment.CompatReused} // it may be
 	f.id, f.known, f.named, f.err = id, true, f.named && f.id == id, nil
 	d.reading(f, func() { f.opens = f.ReadFirst(f.size) == nil })
-	return true
+	return f
 }
 
 // unit returns that of lost, which has that salt. The segments of a log have the same.
@@ -237,9 +269,10 @@ func (d *damagedDir) followSeals() {
 			continue
 		}
 		for _, next := range d.found {
-			if !next.lostHeader() || !d.adopt(next, seal.Next, seal.NextSalt) {
+			if !next.lostHeader() || !d.isAfter(next, seal) {
 				continue
 			}
+			d.adopt(next, seal.Next, seal.NextSalt)
 			if next.opens && next.First.Prev.ID == f.id {
 				f.pin = &next.First.Prev
 			}

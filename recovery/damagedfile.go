@@ -12,14 +12,15 @@ import (
 // damagedFile is a file that may be a segment.
 type damagedFile struct {
 	segment.File
-	id    uint64 // by its header or, if that is lost, by its name
-	size  int64  // in bytes
-	named bool   // its name is that of the segment
-	known bool   // the header is, or what it had was found elsewhere
-	opens bool   // its first group verifies, so First is known
-	blank bool   // there are readable zeros in place of its first group
-	torn  bool   // a crash may have interrupted the first write to it, or to an earlier segment
-	err   error  // why nothing can be read from it; nil: something may
+	id     uint64 // by its header or, if that is lost, by its name
+	size   int64  // in bytes
+	named  bool   // its name is that of the segment
+	known  bool   // the header is, or what it had was found elsewhere
+	opens  bool   // its first group verifies, so First is known
+	blank  bool   // there are readable zeros in place of its first group
+	hidden bool   // a bad sector hides its header, and that of its first group
+	torn   bool   // a crash may have interrupted the first write to it, or to an earlier segment
+	err    error  // why nothing can be read from it; nil: something may
 
 	pin *segment.Pin // where a later segment or FRONT ends it; nil: nothing says that
 
@@ -55,13 +56,18 @@ func (f *damagedFile) readUnreadable(holes *holeReader) error {
 	}
 	var group [segment.GroupHeaderSize]byte
 	_, readErr := holes.ReadAt(group[:], segment.HeaderSize)
-	isRead := readErr == nil && holes.errorIn(segment.HeaderSize, segment.HeaderSize+segment.GroupHeaderSize) == nil
-	f.blank = isRead && group == [segment.GroupHeaderSize]byte{}
+	f.hidden = holes.errorIn(segment.HeaderSize, segment.HeaderSize+segment.GroupHeaderSize) != nil
+	f.blank = readErr == nil && !f.hidden && group == [segment.GroupHeaderSize]byte{}
 	return err
 }
 
 // lostHeader reports whether f has no valid header, but may have records.
 func (f *damagedFile) lostHeader() bool { return !f.known && f.size > segment.HeaderSize }
+
+// mayHideTraces reports whether f has the name of segment id, and bad sectors may hide all headers of its groups.
+func (f *damagedFile) mayHideTraces(id uint64) bool {
+	return f.lostHeader() && f.hidden && f.named && f.id == id
+}
 
 // isUnused reports whether f was made in advance, and never got a group.
 func (f *damagedFile) isUnused() bool { return f.err == nil && !f.opens && f.first == 0 }

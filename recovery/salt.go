@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -77,10 +78,14 @@ func (p *Plan) sealBefore(id uint64) segment.Seal {
 	if err == nil {
 		f.Header, err = segment.ReadHeader(file, f.Path, before)
 	}
+	f.ReaderAt = file
+	fits := func(salt uint64) bool { return f.RebuildHeader(p.Front.Log, before, salt, info.Size) }
+	if errors.Is(err, segment.ErrUnreadable) && (fits(p.Front.NewestSalt) || fits(p.sealBefore(before).NextSalt)) {
+		err = nil
+	}
 	if err != nil {
 		return segment.Seal{}
 	}
-	f.ReaderAt = file
 	seal, _ := f.FindSeal(info.Size)
 	return seal
 }

@@ -109,6 +109,17 @@ func (d *Dir) Error(path string) *segment.UnreadableError {
 	return &segment.UnreadableError{Path: path, Offset: first.Off, Err: first.Err}
 }
 
+// Unreadable returns how many of the bytes [from, to) of a file are in bad sectors.
+func (d *Dir) Unreadable(path string, from, to int64) (n int64) {
+	if !d.Has(path) {
+		return 0
+	}
+	for _, h := range d.drafts[path].bad {
+		n += max(0, min(to, h.End)-max(from, h.Off))
+	}
+	return n
+}
+
 // Fill gives a draft the bytes that the file from has in the place of its holes. Nothing verifies them.
 func (d *Dir) Fill(path, from string) error {
 	source, err := d.FS.Open(from, vfs.ReadOnly)

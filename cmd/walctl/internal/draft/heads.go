@@ -176,7 +176,7 @@ func (d *Dir) showLostEnd(cfg recovery.Config, cost Cost) error {
 	}
 	for _, gap := range cost.Gaps {
 		id, _ := segment.ParseName(filepath.Base(gap.Path))
-		if id < plan.Pin.ID || id == plan.Pin.ID && gap.Offset < plan.Pin.Length {
+		if id < plan.Pin.ID || id == plan.Pin.ID && d.zerosOf(gap) < plan.Pin.Length {
 			continue
 		}
 		if err := d.enlarge(gap.Path, id); err != nil {
@@ -184,6 +184,19 @@ func (d *Dir) showLostEnd(cfg recovery.Config, cost Cost) error {
 		}
 	}
 	return nil
+}
+
+// zerosOf returns where the zeros of a gap begin. A new opening group may have filled the start of its hole.
+func (d *Dir) zerosOf(gap recovery.Piece) int64 {
+	if !d.Has(gap.Path) { // the sector has gone bad since Scan
+		return gap.Offset
+	}
+	for _, h := range d.drafts[gap.Path].holes {
+		if gap.Offset < h.End {
+			return h.Off
+		}
+	}
+	return gap.Offset
 }
 
 func (d *Dir) enlarge(path string, id uint64) error {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"path/filepath"
 	"strings"
 
@@ -78,24 +77,27 @@ func (d *Dir) takePlace(temp, path string) error {
 	return nil
 }
 
-// keep gives the file a name with KeptPrefix. If the file system has no hard links, the file loses its own name.
-func (d *Dir) keep(path string) error {
+// KeptPath returns the path that the file has after [Dir.Replace].
+func (d *Dir) KeptPath(path string) string {
 	first := filepath.Join(d.path, KeptPrefix+filepath.Base(path))
-	for n, kept := 2, first; ; n++ {
-		err := d.Link(path, kept)
-		switch {
-		case err == nil, vfs.IsNoSpace(err):
-			return err
-		case !errors.Is(err, fs.ErrExist):
-			err = d.FS.RenameNew(path, kept)
-		case d.isSame(path, kept): // an interrupted repair has made it
-			return nil
-		}
-		if !errors.Is(err, fs.ErrExist) {
-			return err
-		}
+	kept := first
+	for n := 2; vfs.HasFile(d.FS, kept) && !d.isSame(path, kept); n++ {
 		kept = fmt.Sprintf("%s.%d", first, n)
 	}
+	return kept
+}
+
+// keep gives the file a name with KeptPrefix. If the file system has no hard links, the file loses its own name.
+func (d *Dir) keep(path string) error {
+	kept := d.KeptPath(path)
+	if d.isSame(path, kept) { // an interrupted repair has made it
+		return nil
+	}
+	err := d.Link(path, kept)
+	if err == nil || vfs.IsNoSpace(err) {
+		return err
+	}
+	return d.FS.RenameNew(path, kept)
 }
 
 func (d *Dir) isSame(a, b string) bool {

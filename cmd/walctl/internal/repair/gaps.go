@@ -206,6 +206,9 @@ func (p *pair) take(src io.ReaderAt, from, to int64, action string) error {
 	}
 	p.hasTaken = true
 	damage = fmt.Sprintf("%d bytes %s", to-from, damage)
+	if n := p.target.drafts.Unreadable(p.log.Path, from, to); n > 0 {
+		damage = fmt.Sprintf("the disk cannot read %d bytes of the next %d", n, to-from)
+	}
 	return p.target.announce(Change{Path: p.log.Path, Offset: from, Damage: damage, Action: action})
 }
 

@@ -153,7 +153,7 @@ func (t *target) giveUpFiles(u *verify.Unreadable, paths []string) error {
 func (t *target) replace(path string) error {
 	bad := t.drafts.Error(path)
 	c := Change{Path: path, Offset: bad.Offset, Damage: words.Reason(bad),
-		Action: "replace the file by a new one, and keep the old one as " + draft.KeptPrefix + filepath.Base(path)}
+		Action: "replace the file by a new one, and keep the old one as " + filepath.Base(t.drafts.KeptPath(path))}
 	if filepath.Base(path) == segment.LedgerName {
 		c.Action += "; if its newest save is lost, items may come again"
 	}
@@ -208,6 +208,10 @@ func (r *repairer) goOn(ctx context.Context, restored bool) error {
 // reportReplaced is report after files were replaced. Zeros in an older segment are damage, but the owner opens the log.
 func (r *repairer) reportReplaced(ctx context.Context, done *target) (Result, error) {
 	result, err := r.report(ctx, done.changes)
+	if u := done.sectors.givenUp; result.Whole && u != nil && u.LosesSegment() {
+		result.Summary = "the log has no bad sector any more, and goes on without the records that were given up"
+		result.Advice = append(result.Advice, u.GapConsequences()...)
+	}
 	if err != nil || result.Whole || !result.opens {
 		return result, err
 	}

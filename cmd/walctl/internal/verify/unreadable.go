@@ -187,10 +187,17 @@ func (u *Unreadable) Summary() string {
 
 // Advice says what the sectors hide, and what to do. from is the copy that has filled some of them, or "".
 func (u *Unreadable) Advice(from string) (lines []string) {
-	for _, gap := range u.cost.Gaps {
+	for i, gap := range u.cost.Gaps {
+		what := words.Gap(gap)
+		if i+1 < len(u.cost.Gaps) && u.cost.Gaps[i+1].LSN == gap.LSN { // nothing says which file has which records
+			what = "perhaps some of the records below"
+		}
 		var hole *segment.UnreadableError
 		if errors.As(gap.Why, &hole) {
-			lines = append(lines, fmt.Sprintf("%s: %s at %d: %s", words.Gap(gap), hole.Path, hole.Offset, words.Reason(hole)))
+			lines = append(lines, fmt.Sprintf("%s: %s at %d: %s", what, hole.Path, hole.Offset, words.Reason(hole)))
+		}
+		if words.IsWholeSegment(gap) {
+			lines = append(lines, "Nothing in "+gap.Path+" verifies without its header. To give it up costs all its records, also those that the disk can read.")
 		}
 	}
 	if u.hidesEnd() {
@@ -222,7 +229,16 @@ func (u *Unreadable) Advice(from string) (lines []string) {
 	case u.isOwnerUnknown() && !u.frontHasMeta():
 		return slices.Concat(lines, u.unknownOwnerAdvice(), []string{"If the program keeps no meta, repeat this command with " + flags + "."})
 	}
-	return append(lines, "To give up only what the disk cannot read, and keep all other records: walctl repair "+flags+" "+u.log.Operands())
+	what := "only what the disk cannot read"
+	if u.LosesSegment() {
+		what = "these records"
+	}
+	return append(lines, "To give up "+what+", and keep all other records: walctl repair "+flags+" "+u.log.Operands())
+}
+
+// LosesSegment reports whether the sectors also cost readable bytes, since no salt is left to verify them.
+func (u *Unreadable) LosesSegment() bool {
+	return slices.ContainsFunc(u.cost.Gaps, words.IsWholeSegment)
 }
 
 // GapConsequences says what the owner loses with the sectors, and what it needs then.

@@ -108,12 +108,19 @@ func Gap(p recovery.Piece) string {
 		return "missing: all records, if there were any"
 	case p.Last == recovery.Unknown:
 		return fmt.Sprintf("missing: the records from LSN %d on, if there were any", p.LSN)
+	case p.Last < p.LSN && IsWholeSegment(p):
+		return "missing: all records of a segment, if it had any"
 	case p.Last < p.LSN:
 		return fmt.Sprintf("damaged before LSN %d, but no LSN is missing", p.LSN)
 	case p.Last == p.LSN:
 		return fmt.Sprintf("missing: record %d", p.LSN)
 	}
 	return fmt.Sprintf("missing: records %d to %d", p.LSN, p.Last)
+}
+
+// IsWholeSegment reports whether the gap is a segment with a bad sector in its header, which nothing replaces.
+func IsWholeSegment(gap recovery.Piece) bool {
+	return gap.Offset == 0 && errors.Is(gap.Why, segment.ErrUnreadable)
 }
 
 // Quoted returns the path as a shell takes it.
