@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/klauspost/compress v1.20.5
-	github.com/tidemark/tidemark v0.0.0-20270104170153-3ab06372bc79
+	github.com/tidemark/tidemark v0.0.0-20270104171422-5b93271bbdb5
 	github.com/stretchr/testify v1.12.1
 )
 

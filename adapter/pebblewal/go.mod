@@ -6,7 +6,7 @@ replace github.com/tidemark/tidemark => ../..
 
 require (
 	github.com/cockroachdb/pebble/v2 v2.1.7
-	github.com/tidemark/tidemark v0.0.0-20270104170153-3ab06372bc79
+	github.com/tidemark/tidemark v0.0.0-20270104171422-5b93271bbdb5
 	github.com/stretchr/testify v1.12.1
 )
 
