@@ -46,6 +46,9 @@ func (c *candidate) rebuildHeader(cause error) error {
 		return nil
 	}
 	fits := func(salt uint64) bool {
+		if salt == 0 {
+			return false
+		}
 		if !p.cfg.holes.has(c.ID, segment.HeaderSize, segment.HeaderSize+segment.GroupHeaderSize) {
 			return c.RebuildHeader(p.Front.Log, c.ID, salt, c.Size)
 		}
@@ -55,16 +58,19 @@ func (c *candidate) rebuildHeader(cause error) error {
 		return later.Headers > 0
 	}
 	pin, _ := p.pinOf(c.ID)
-	if fits(cmp.Or(pin.Salt, p.Front.NewestSalt)) || fits(p.sealBefore(c.ID).NextSalt) {
+	if fits(cmp.Or(pin.Salt, p.Front.NewestSalt)) || fits(p.sealBefore(c.ID, mostBadHeaders).NextSalt) {
 		return nil
 	}
 	return cause
 }
 
-// sealBefore returns the seal of the newest file before segment id. It is zero if none can be read.
-func (p *Plan) sealBefore(id uint64) segment.Seal {
+// mostBadHeaders is through how many files with a bad header the search for a salt goes. With more, the disk may be gone.
+const mostBadHeaders = 3
+
+// sealBefore returns the seal of the newest file before segment id. It is zero if none can be read. It reads at most that many files.
+func (p *Plan) sealBefore(id uint64, files int) segment.Seal {
 	at, _ := slices.BinarySearch(p.dir.segments, id)
-	if at == 0 {
+	if at == 0 || files == 0 {
 		return segment.Seal{}
 	}
 	before := p.dir.segments[at-1]
@@ -80,7 +86,7 @@ func (p *Plan) sealBefore(id uint64) segment.Seal {
 	}
 	f.ReaderAt = file
 	fits := func(salt uint64) bool { return f.RebuildHeader(p.Front.Log, before, salt, info.Size) }
-	if errors.Is(err, segment.ErrUnreadable) && (fits(p.Front.NewestSalt) || fits(p.sealBefore(before).NextSalt)) {
+	if errors.Is(err, segment.ErrUnreadable) && (fits(p.Front.NewestSalt) || fits(p.sealBefore(before, files-1).NextSalt)) {
 		err = nil
 	}
 	if err != nil {

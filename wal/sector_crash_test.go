@@ -178,6 +178,29 @@ func TestADiskThatIsGoneForAMomentIsNotDamaged(t *testing.T) {
 	})
 }
 
+func TestADiskThatIsGoneCostsAFewReadsForEachSegment(t *testing.T) {
+	bubble(t, Options{SegmentSize: small}, func(t *testing.T, l *testLog) {
+		const segments = 40
+		l.fill(1).moreSegments(segments)
+		l.close()
+		var gone atomic.Bool
+		var calls atomic.Int64
+		fsys := intercept(l.fs, func(c vfs.Call) error {
+			if !gone.Load() || c.Name == frontFile || c.Op != vfs.ReadAt { // the kernel still has FRONT
+				return nil
+			}
+			calls.Add(1)
+			return syscall.EIO
+		})
+		l = l.on(fsys)
+		gone.Store(true)
+		require.ErrorIs(t, second(l.Read(2, nil)), ErrUnreadable)
+		require.Less(t, calls.Swap(0), int64(40*segments))
+		require.ErrorIs(t, second(Open("log", &Options{FS: fsys, ReadOnly: true})), ErrUnreadable)
+		require.Less(t, calls.Load(), int64(500))
+	})
+}
+
 // survivesOutage opens and reads a copy of the log, while the reads with the numbers in [from, to) fail.
 func (l *testLog) survivesOutage(o Options, from, to int64) {
 	var reads atomic.Int64

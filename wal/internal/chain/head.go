@@ -52,7 +52,7 @@ func (s *Segment) readHeader() (segment.Header, int64, error) {
 		return segment.Header{}, 0, err
 	}
 	h, err := segment.ReadHeader(s, s.Path, s.ID)
-	if errors.Is(err, segment.ErrUnreadable) {
+	if errors.Is(err, segment.ErrUnreadable) && (s.canRead(segment.HeaderSize) || s.canRead(info.Size-1)) { // else the disk may be gone
 		if rebuilt, failed := recovery.RebuildHeader(recovery.Config{FS: s.chain.fs, Dir: s.chain.dir}, s.ID); failed == nil {
 			h, err = rebuilt, nil
 		}
@@ -61,6 +61,11 @@ func (s *Segment) readHeader() (segment.Header, int64, error) {
 		return h, 0, err
 	}
 	return h, info.Size, s.checkLog(h)
+}
+
+func (s *Segment) canRead(off int64) bool {
+	_, err := s.ReadAt(make([]byte, 1), off)
+	return err == nil
 }
 
 func (s *Segment) stat() (vfs.Info, error) {
