@@ -237,6 +237,9 @@ func (c *SetCheck) Advice(plan *recovery.Plan) (lines []string) {
 	return slices.Concat(lines, c.namelessAdvice(), c.snapshots, c.machines)
 }
 
+// mayStop is the warning before the rescue of a set that does not open. Nothing says yet which streams it concerns.
+const mayStop = "After a rescue, streams may lack records, so their state machines or raft groups may not open."
+
 func (c *SetCheck) adviceForRecords() []string {
 	switch {
 	case c.HasLostChanges():
@@ -246,6 +249,7 @@ func (c *SetCheck) adviceForRecords() []string {
 	case c.refusal != nil:
 		return []string{
 			"Open refuses this set and changes nothing: " + words.Plain(c.refusal),
+			mayStop,
 			"To keep all that can be read: " + RescueSteps(c.log) + ".",
 			"If they have lost too much, restore the set from a backup or a replica.",
 		}

@@ -211,7 +211,7 @@ func (u *Unreadable) Advice(from string) (lines []string) {
 	err := u.GapRefusal()
 	if err != nil && u.Kind.HasStreams {
 		return slices.Concat(lines, fromAdvice(u.log, u.start),
-			[]string{"To keep all that can be read: " + RescueSteps(u.log) + ".", u.Kind.Restore + " if they have lost too much."})
+			[]string{mayStop, "To keep all that can be read: " + RescueSteps(u.log) + ".", u.Kind.Restore + " if they have lost too much."})
 	}
 	u.from = from
 	if err != nil {
