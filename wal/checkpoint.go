@@ -62,7 +62,7 @@ import (
 //   - [CorruptError]: the log is damaged, or the earlier checkpoint is too damaged to compare it
 //     with the log. The path says which.
 //   - [UnreadableError]: a bad sector hides bytes that the copy needs. It needs no header, no seal and no slot of
-//     FRONT. It needs dropped records only in the newest segment, and beside the start of a segment.
+//     FRONT. It needs dropped records until the log drops their segment.
 //   - [ErrCorrupt]: the log is that of a set of streams or of a machine, and lacks records that they need.
 //   - An error of [Log.Rotate], or of the file system.
 func (l *Log) Checkpoint(dir string) (last LSN, err error) { return l.checkpoint(dir, Sidecar{}) }

@@ -161,7 +161,7 @@ func (t *target) prepare() (img *image, err error) {
 	}
 	t.unstage(img)
 	for _, p := range img.parts {
-		if err := t.stageSegment(img, p.end); err != nil {
+		if err := t.stageSegment(p.end); err != nil {
 			return nil, err
 		}
 	}

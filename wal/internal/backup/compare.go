@@ -88,7 +88,7 @@ func (t *target) guessFront(log segment.LogID) (old segment.Front, err error) {
 		if !ok {
 			continue
 		}
-		c, err := t.scanFile(t.lock, t.dir, segment.Pin{ID: id}, 0)
+		c, err := t.scanFile(t.lock, t.dir, segment.Pin{ID: id})
 		if err != nil {
 			return old, err
 		}
@@ -107,7 +107,7 @@ func (t *target) compareSegments(img *image, old segment.Front) error {
 		if at, found := img.find(end.ID); found {
 			return t.compareShared(img.parts[at:], old, end, more)
 		}
-		c, err := t.scanFile(t.lock, t.dir, end, old.First)
+		c, err := t.scanFile(t.lock, t.dir, end)
 		if err != nil {
 			return err
 		}
@@ -132,7 +132,7 @@ func (t *target) compareShared(parts []part, old segment.Front, end segment.Pin,
 		return newer(old)
 	}
 	if ours.Length < end.Length {
-		c, err := t.scanFile(t.lock, t.dir, end, old.First)
+		c, err := t.scanFile(t.lock, t.dir, end)
 		if err != nil && !errors.Is(err, segment.ErrCorrupt) {
 			return err
 		}
@@ -145,7 +145,7 @@ func (t *target) compareShared(parts []part, old segment.Front, end segment.Pin,
 		return newer(old)
 	}
 	parts[0].end = end // the earlier checkpoint needs that much until the new one counts
-	_, err := t.scanFile(t.src.FS, t.src.Dir, end, old.First)
+	_, err := t.scanFile(t.src.FS, t.src.Dir, end)
 	if errors.Is(err, segment.ErrCorrupt) { // the source has lost bytes before it was truncated
 		return newer(old)
 	}

@@ -85,9 +85,9 @@ type contents struct {
 }
 
 // scanFile is scan for the segment in dir.
-func (t *target) scanFile(fsys vfs.FS, dir string, end segment.Pin, first segment.LSN) (c contents, err error) {
+func (t *target) scanFile(fsys vfs.FS, dir string, end segment.Pin) (c contents, err error) {
 	err = t.read(fsys, segment.Path(dir, end.ID), func(f *file) error {
-		c, err = t.scan(f, end, first)
+		c, err = t.scan(f, end)
 		return err
 	})
 	return c, err
@@ -95,9 +95,7 @@ func (t *target) scanFile(fsys vfs.FS, dir string, end segment.Pin, first segmen
 
 // scan verifies the segment f up to end. If end has only an id, the segment ends at its seal, or
 // with the last frame that verifies.
-//
-// The records below first may be damaged or unreadable. Then the result has no meta, and may have a record anywhere.
-func (t *target) scan(f *file, end segment.Pin, first segment.LSN) (contents, error) {
+func (t *target) scan(f *file, end segment.Pin) (contents, error) {
 	s, err := t.head(f, end)
 	if err != nil {
 		return contents{}, err
@@ -107,8 +105,6 @@ func (t *target) scan(f *file, end segment.Pin, first segment.LSN) (contents, er
 	c := walk(sc, s)
 	switch err := sc.Err(); {
 	case end.Length == 0 && (err == nil || errors.Is(err, segment.ErrCorrupt)):
-	case err != nil && c.end.Last+1 < first && hasRecordsFrom(sc, s, end, first):
-		return contents{log: c.log, first: c.first, end: end, newest: end.Length}, nil
 	case err != nil:
 		return c, err
 	case c.end.Length != end.Length || c.end.Chain != end.Chain || c.end.Last != end.Last:
@@ -116,24 +112,6 @@ func (t *target) scan(f *file, end segment.Pin, first segment.LSN) (contents, er
 			Reason: fmt.Sprintf("the segment does not end as the log says: at %d, with LSN %d", end.Length, end.Last)}
 	}
 	return c, nil
-}
-
-// hasRecordsFrom reports whether the segment s verifies from record first up to end, whatever is before that record.
-func hasRecordsFrom(sc *segment.Scanner, s *segment.File, end segment.Pin, first segment.LSN) bool {
-	if first > end.Last {
-		return end.Length > 0
-	}
-	around := *s
-	around.ReaderAt = new(vfs.Holes).Around(s.ReaderAt)
-	sc.Start(&around, end.Length)
-	for sc.Next() != segment.StepFrame || sc.Frame().LSN != first {
-		if sc.Ended() && !sc.Resume() {
-			return false
-		}
-	}
-	for sc.Next() != segment.StepEnd {
-	}
-	return sc.Err() == nil && sc.NextLSN() == end.Last+1
 }
 
 // walk moves sc through the segment s, until the scan ends or comes to a seal.

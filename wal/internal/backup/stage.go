@@ -32,7 +32,7 @@ func (t *target) stageSidecar(img *image) error {
 	if sidecar.Named == nil || len(img.parts) == 0 {
 		return nil
 	}
-	c, err := t.scanFile(t.src.FS, t.src.Dir, img.front.End, 0)
+	c, err := t.scanFile(t.src.FS, t.src.Dir, img.front.End)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (t *target) blameSidecar(path string) error {
 }
 
 // stageSegment stages the segment that ends at end, unless the target has it that far.
-func (t *target) stageSegment(img *image, end segment.Pin) error {
+func (t *target) stageSegment(end segment.Pin) error {
 	name := segment.Name(end.ID)
 	if had := t.verified[name]; had.Salt == end.Salt && had.Length >= end.Length {
 		return nil
@@ -86,7 +86,7 @@ func (t *target) stageSegment(img *image, end segment.Pin) error {
 	if t.staged[name] {
 		t.drop(name)
 	}
-	if t.keeps(name, t.verifier(end, 0)) {
+	if t.keeps(name, t.verifier(end)) {
 		return nil
 	}
 	return t.read(t.src.FS, segment.Path(t.src.Dir, end.ID), func(f *file) error {
@@ -95,14 +95,10 @@ func (t *target) stageSegment(img *image, end segment.Pin) error {
 			return err
 		}
 		err = t.stageWhole(f, s, end)
-		mayBeDropped := errors.Is(err, segment.ErrCorrupt) && s.First.Base < img.front.First // as the zeros of stageReadable are
-		if !errors.Is(err, segment.ErrUnreadable) && !mayBeDropped {
+		if !errors.Is(err, segment.ErrUnreadable) {
 			return err
 		}
-		if failed := t.stageReadable(img, f, s, end); !errors.Is(failed, segment.ErrCorrupt) {
-			return failed
-		}
-		return err
+		return t.stageGroups(f, s, end)
 	})
 }
 
@@ -113,40 +109,37 @@ func (t *target) stageWhole(f *file, s *segment.File, end segment.Pin) error {
 		return err
 	}
 	if sealed {
-		return t.stage(segment.Name(end.ID), f, f.size, true, t.verifier(end, 0))
+		return t.stage(segment.Name(end.ID), f, f.size, true, t.verifier(end))
 	}
-	return t.stage(segment.Name(end.ID), f, max(end.Length, s.First.Step), !t.src.Live, t.verifier(end, 0))
+	return t.stage(segment.Name(end.ID), f, max(end.Length, s.First.Step), !t.src.Live, t.verifier(end))
 }
 
-// stageReadable copies a segment with a bad sector. The copy has a new header, no seal, and zeros for the bytes that
-// cannot be read. It verifies only if the checkpoint needs none of these. Open needs all of the newest segment.
-func (t *target) stageReadable(img *image, f *file, s *segment.File, end segment.Pin) error {
-	first := img.front.First
-	if end.ID == img.front.End.ID {
-		first = 0
-	}
+// stageGroups copies a segment that may have a bad sector outside of its groups. The copy has a new header, and no seal.
+func (t *target) stageGroups(f *file, s *segment.File, end segment.Pin) error {
 	from := *f
-	from.File = patched{f.File, s.Header.Encode(), new(vfs.Holes).Around(f.File)}
-	return t.stage(segment.Name(end.ID), &from, max(end.Length, s.First.Step), false, t.verifier(end, first))
+	from.File = patched{f.File, s.Header.Encode()}
+	return t.stage(segment.Name(end.ID), &from, max(end.Length, s.First.Step), false, t.verifier(end))
 }
 
-// patched is a segment with another header, and zeros in its holes.
+// patched is a segment with another header.
 type patched struct {
 	vfs.File
 	header []byte
-	rest   io.ReaderAt
 }
 
 func (f patched) ReadAt(p []byte, off int64) (int, error) {
 	n := copy(p, f.header[min(off, segment.HeaderSize):])
-	m, err := f.rest.ReadAt(p[n:], off+int64(n))
+	if n == len(p) {
+		return n, nil
+	}
+	m, err := f.File.ReadAt(p[n:], off+int64(n))
 	return n + m, err
 }
 
-// verifier returns the test for the target's copy of the segment that ends at end. first is as for scan.
-func (t *target) verifier(end segment.Pin, first segment.LSN) func(*file) error {
+// verifier returns the test for the target's copy of the segment that ends at end.
+func (t *target) verifier(end segment.Pin) func(*file) error {
 	return func(f *file) error {
-		c, err := t.scan(f, end, first)
+		c, err := t.scan(f, end)
 		if err := cmp.Or(err, f.lostHeader); err != nil {
 			return err
 		}

@@ -60,7 +60,7 @@ func TestBackupNeedsOnlyThePagesOfItsRecords(t *testing.T) {
 	passed := 0
 	for _, page := range badpage.All(t, disk, "log") {
 		isNeeded := page.Off == segment.HeaderSize && strings.HasSuffix(page.Path, segment.Ext)
-		for lsn := wal.LSN(first); lsn <= 150; lsn++ {
+		for lsn := wal.LSN(1); lsn <= 150; lsn++ { // dropped ones too, or the copy would not verify
 			isNeeded = isNeeded || page.Hides(numbered(lsn))
 		}
 		for _, readOnly := range []bool{false, true} {
@@ -85,7 +85,7 @@ func TestBackupNeedsOnlyThePagesOfItsRecords(t *testing.T) {
 	require.NotZero(t, passed)
 }
 
-func TestBackupGoesOnOnceTheRecordsOfABadPageAreDropped(t *testing.T) {
+func TestBackupGoesOnOnceTheSegmentOfABadPageIsDropped(t *testing.T) {
 	l, disk := paged(t, 1)
 	page := badpage.With(t, disk, "log", "<25>")
 	_, err := l.Checkpoint("copy") // its links share the page
@@ -99,27 +99,14 @@ func TestBackupGoesOnOnceTheRecordsOfABadPageAreDropped(t *testing.T) {
 	page.Fail(disk)
 	_, err = l.Checkpoint("other")
 	page.IsBlamed(t, err)
-	require.NoError(t, errors.Join(l.TruncateFront(40), disk.RemoveAll("copy")))
+	require.NoError(t, errors.Join(l.TruncateFront(100), disk.RemoveAll("copy")))
 	_, err = l.Checkpoint("copy")
 	require.NoError(t, err)
-	restoresFrom(t, disk.State().Oldest().Disk(), 40)
+	restoresFrom(t, disk.State().Oldest().Disk(), 100)
 
 	require.NoError(t, l.Reset(1)) // the comparison reads all segments of the backup
 	_, err = l.Checkpoint("copy")
 	require.NoError(t, err)
-}
-
-func TestBackupWithZerosForDroppedRecordsCanBeBackedUp(t *testing.T) {
-	l, disk := paged(t, 40)
-	badpage.With(t, disk, "log", "<25>").Fail(disk)
-	_, err := l.Checkpoint("restored")
-	require.NoError(t, err)
-	restored, err := openOn(disk, "restored", false)
-	require.NoError(t, err)
-	defer restored.Close()
-	_, err = restored.Checkpoint("copy")
-	require.NoError(t, err, "the restored log has all its records")
-	restoresFrom(t, disk, 40)
 }
 
 func TestUnreadableSidecarIsNotBlamedOnTheLog(t *testing.T) {
