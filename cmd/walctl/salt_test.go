@@ -127,7 +127,7 @@ func TestRepairSaysThatASegmentWithoutASaltIsLost(t *testing.T) {
 		seal := sector{path(2), int64(len(read(t, logs["killed"], path(2)))-1) / page * page, page}
 		for name, fsys := range map[string]vfs.FS{path(1): first, path(3): seal.on(last)} {
 			out := repairAll(t, fsys)
-			require.Contains(t, out, "Nothing in "+name+" verifies")
+			require.Contains(t, out, "Nothing in "+filepath.ToSlash(name)+" verifies")
 			require.NotRegexp(t, "is whole|only what the disk|no LSN is missing", out)
 		}
 	})

@@ -4,7 +4,7 @@ package badpage
 import (
 	"bytes"
 	"errors"
-	"path"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -30,7 +30,7 @@ func All(t testing.TB, disk *waltest.Disk, dir string) (pages []Page) {
 		t.Fatal(err)
 	}
 	for _, entry := range list {
-		name := path.Join(dir, entry.Name())
+		name := filepath.Join(dir, entry.Name())
 		if entry.IsDir() {
 			pages = append(pages, All(t, disk, name)...)
 			continue
