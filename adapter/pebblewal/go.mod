@@ -6,7 +6,7 @@ replace github.com/tidemark/tidemark => ../..
 
 require (
 	github.com/cockroachdb/pebble/v2 v2.1.7
-	github.com/tidemark/tidemark v0.0.0-20270104174231-c1c6e9870620
+	github.com/tidemark/tidemark v0.0.0-20270104181346-3be296edf9c1
 	github.com/stretchr/testify v1.12.1
 )
 
