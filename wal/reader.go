@@ -178,8 +178,8 @@ func (r *Reader) failed() error {
 	if err == nil {
 		err = e.Lacks(r.next)
 	}
-	isKnown := r.log.chain.PassDamage || r.scan.Blank()        // a repair leaves zeros after a new opening group
-	inHead := isKnown && r.next == e.Base() && r.survey == nil // a Seek would not pass the damage
+	// A Seek would not pass damage before the first record. A repair leaves zeros there, after a new opening group.
+	inHead := r.next == e.Base() && r.survey == nil && (r.log.chain.PassDamage || e.HasZerosAt(r.scan.Stop().Off))
 	switch {
 	case errors.Is(err, ErrUnreadable): // the sector may lie before the record
 		if s, failed := r.log.chain.List().Find(r.next); failed == nil && s.ID != e.ID { // it hides only a meta or a mark

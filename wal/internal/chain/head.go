@@ -63,6 +63,13 @@ func (s *Segment) readHeader() (segment.Header, int64, error) {
 	return h, info.Size, s.checkLog(h)
 }
 
+// HasZerosAt reports whether the file has zeros at off, in place of a frame or a group.
+func (s *Segment) HasZerosAt(off int64) bool {
+	var b [segment.GroupHeaderSize]byte
+	_, err := s.File.ReadAt(b[:], off)
+	return err == nil && b == [len(b)]byte{}
+}
+
 func (s *Segment) canRead(off int64) bool {
 	_, err := s.ReadAt(make([]byte, 1), off)
 	return err == nil
