@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/klauspost/compress v1.20.5
-	github.com/tidemark/tidemark v0.0.0-20270104182028-1d79773c290e
+	github.com/tidemark/tidemark v0.0.0-20270104182628-e2027c63adfa
 	github.com/stretchr/testify v1.12.1
 )
 

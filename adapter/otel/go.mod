@@ -8,8 +8,8 @@ replace (
 )
 
 require (
-	github.com/tidemark/tidemark v0.0.0-20270104182028-1d79773c290e
-	github.com/tidemark/tidemark/adapter/compress v0.0.0-20270104182028-1d79773c290e
+	github.com/tidemark/tidemark v0.0.0-20270104182628-e2027c63adfa
+	github.com/tidemark/tidemark/adapter/compress v0.0.0-20270104182628-e2027c63adfa
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/collector/component v1.72.0
 	go.opentelemetry.io/collector/component/componentstatus v0.166.0

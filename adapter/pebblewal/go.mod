@@ -6,7 +6,7 @@ replace github.com/tidemark/tidemark => ../..
 
 require (
 	github.com/cockroachdb/pebble/v2 v2.1.7
-	github.com/tidemark/tidemark v0.0.0-20270104182028-1d79773c290e
+	github.com/tidemark/tidemark v0.0.0-20270104182628-e2027c63adfa
 	github.com/stretchr/testify v1.12.1
 )
 

@@ -3,7 +3,7 @@ module github.com/tidemark/tidemark/adapter/tidwall
 go 1.25.0
 
 require (
-	github.com/tidemark/tidemark v0.0.0-20270104182028-1d79773c290e
+	github.com/tidemark/tidemark v0.0.0-20270104182628-e2027c63adfa
 	github.com/stretchr/testify v1.12.1
 	github.com/tidwall/wal v1.2.1
 )
