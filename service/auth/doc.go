@@ -31,8 +31,8 @@
 // counts only with the name and the hash that it was made for. [TokenLine] makes it for an existing token.
 // It is in a comment so that servers without SCRAM can share the file.
 //
-// An empty file is an error, because a file is empty for a moment while an editor saves it. To
-// revoke the last token, leave a comment in the file.
+// An empty file is an error, because a file is empty for a moment while an editor saves it. If it stays
+// empty for five seconds, every token is refused. To revoke the last token without an error, leave a comment in the file.
 //
 // # ACL
 //

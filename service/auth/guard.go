@@ -37,7 +37,7 @@ type Guard struct {
 	// Each holds the last good version of its files, or nil if they are not configured.
 	certificate source[tls.Certificate]
 	clientCAs   source[authorities]
-	tokens      source[tokens]
+	tokens      tokenSource
 	acl         source[acl]
 
 	reloading sync.Mutex            // held by Reload; requests never wait for it
@@ -67,6 +67,7 @@ func Load(c Config) (*Guard, error) {
 
 // Reload puts the files in force whose content has changed. If a file is bad or missing, its last
 // good version stays in force. Reload logs that once, and logs again when the file is good.
+// If the calls of five seconds all find the tokens file empty, every token is refused.
 //
 // Reload returns the same error as [Guard.Err], on every call. The caller need not log it.
 func (g *Guard) Reload() error { return g.reload(g.config.Logger) }

@@ -218,3 +218,37 @@ func TestDescriptionShowsTheConfigurationInForce(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, g.Describe().Anonymous)
 }
+
+func TestATokensFileThatStaysEmptyRefusesEveryToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, func(c *Config) { *c = Config{TokensFile: c.TokensFile, TokensWithoutTLS: true, Logger: c.Logger} })
+		line, err := os.ReadFile(f.files.TokensFile)
+		require.NoError(t, err)
+		ann := Credentials{Token: f.token}
+		leaveEmpty := func(seconds int) (err error) {
+			f.write(f.files.TokensFile, "\r\n")
+			for range seconds {
+				require.ErrorContains(t, f.Reload(), "the file is empty")
+				time.Sleep(time.Second)
+			}
+			return f.Reload()
+		}
+		for range 2 { // the time of two saves does not add up
+			leaveEmpty(4)
+			f.is("user:ann", ann)
+			f.replace(f.files.TokensFile, string(line))
+		}
+
+		require.ErrorContains(t, leaveEmpty(5), "every token is refused")
+		f.refuses(ann, "token")
+		f.refuses(Credentials{}, "token")
+		require.Error(t, f.Reload())
+		require.Equal(t, 1, strings.Count(f.log.String(), "every token is refused"))
+
+		f.write(f.files.TokensFile, "bad line")
+		require.Error(t, f.Reload())
+		f.refuses(ann, "token")
+		f.replace(f.files.TokensFile, string(line))
+		f.is("user:ann", ann)
+	})
+}

@@ -6,8 +6,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"log/slog"
 	"regexp"
 	"strings"
+	"time"
 )
 
 // tokenPrefix makes a token easy to recognize, for people and for scanners of secrets.
@@ -58,13 +60,44 @@ func (t *tokens) lookup(token string) (Principal, bool) {
 	return p, ok
 }
 
+var errEmptyTokens = errors.New(`the file is empty, want lines of "name sha256hex"; ` +
+	`to accept no token, write a comment such as "# none"`)
+
+// emptyFor is how long the tokens stay in force while their file is empty. An editor empties it for a moment.
+const emptyFor = 5 * time.Second
+
+// A tokenSource revokes all tokens if its file stays empty: somebody has then removed the last line.
+type tokenSource struct {
+	source[tokens]
+	emptySince time.Time // under the owner's lock; zero unless the last reload has found the file empty
+}
+
+func (s *tokenSource) reload(logger *slog.Logger) error {
+	err := s.source.reload(logger)
+	if !errors.Is(err, errEmptyTokens) {
+		s.emptySince = time.Time{}
+		return err
+	}
+	if s.emptySince.IsZero() {
+		s.emptySince = time.Now()
+	}
+	if time.Since(s.emptySince).Round(time.Second) < emptyFor { // a server reloads about once a second
+		return err
+	}
+	if s.contents != nil {
+		s.Store(new(tokens))
+		s.contents = nil
+		logger.Error("the tokens file stays empty, so every token is refused", "file", s.paths[0])
+	}
+	return fmt.Errorf("%w; until then every token is refused, and a start would fail", err)
+}
+
 // parseTokens never quotes the file in an error: a bad line may hold a token that was pasted by
 // mistake, and errors go to the log.
 func parseTokens(data []byte) (*tokens, error) {
 	text := string(data)
 	if strings.TrimSpace(text) == "" {
-		return nil, errors.New(`the file is empty, want lines of "name sha256hex"; ` +
-			`to accept no token, write a comment such as "# none"`)
+		return nil, errEmptyTokens
 	}
 	t := &tokens{byHash: map[tokenHash]Principal{}, scram: map[string][]scramKeys{}}
 	lineOf := map[tokenHash]int{}
