@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"context"
 	"os"
 	"path/filepath"
 	"testing"
@@ -65,4 +66,61 @@ func TestATransactionThatTheMetaLogHasLostIsAborted(t *testing.T) {
 			r.shows("a", "first next")
 		})
 	}
+}
+
+// withoutFilesOfA restarts the server without the directory of the log a, and returns a function that restarts it with that directory.
+func (r *rig) withoutFilesOfA() (putBack func()) {
+	dir, aside := filepath.Dir(r.path("wal")), filepath.Join(r.t.TempDir(), "aside")
+	move := func(from, to string) {
+		require.NoError(r.t, r.Close())
+		require.NoError(r.t, os.Rename(from, to))
+		r.open()
+	}
+	move(dir, aside)
+	return func() { move(aside, dir) }
+}
+
+func TestALostPartitionThatRefusesABatchDoesNotBlockTheID(t *testing.T) {
+	for name, end := range map[string]func(*app) *app{"commit": (*app).commit, "abort": (*app).abort} {
+		t.Run(name, func(t *testing.T) {
+			r := onFiles(t, nil)
+			r.create("b", nil)
+			r.set("p")
+			r.withoutFilesOfA()
+			x := r.app("x").write("b", "first").join("a")
+			_, err := x.send("a", x.next("a", "refused"))
+			requireReason(t, reason.Corrupt, err)
+			end(x).write("b", "next").commit()
+			r.shows("b", map[string]string{"commit": "first next", "abort": "next"}[name])
+		})
+	}
+}
+
+func TestAnAbortDoesNotWaitForALostPartition(t *testing.T) {
+	r := onFiles(t, nil)
+	r.create("b", nil)
+	r.app("x").write("a", "aborted").write("b", "aborted")
+	putBack := r.withoutFilesOfA()
+	x := r.app("x").write("b", "next").commit()
+	r.shows("b", "next")
+
+	putBack()
+	require.NoError(t, r.Maintain(ctx))
+	x.write("a", "last").commit()
+	r.shows("a", "last")
+}
+
+func TestACommitWaitsForALostPartition(t *testing.T) {
+	r := onFiles(t, nil)
+	x := r.app("x").write("a", "committed")
+	putBack := r.withoutFilesOfA()
+	impatient, cancel := context.WithCancel(ctx)
+	cancel()
+	_, err := TransactionsOf(r.Engine).End(impatient, x.ending(true))
+	require.NoError(t, err)
+	require.Equal(t, "PrepareCommit", x.state())
+
+	putBack()
+	r.app("x").write("a", "next").commit()
+	r.shows("a", "committed next")
 }

@@ -85,7 +85,9 @@ func (c *Coordinator) AddGroup(ctx context.Context, p transactors.Producer, grou
 	return c.add(ctx, p, transactors.Addition{Offsets: &pb.PendingOffsets{Group: group}})
 }
 
+// add leaves out the partitions that are lost. They refuse each batch, so they need no marker.
 func (c *Coordinator) add(ctx context.Context, p transactors.Producer, a transactors.Addition) error {
+	a.Partitions = slices.DeleteFunc(a.Partitions, c.isLost)
 	return c.runAfterMarkers(ctx, p.Name, func(d *transactors.Draft, _ *consumers.Draft) error { return d.Add(p, a) })
 }
 

@@ -56,6 +56,16 @@ func (c *Coordinator) find(group uint64) (Partition, error) {
 	return Partition{Log: log, N: uint32(slot.N)}, nil
 }
 
+// isLost reports whether this server alone has a partition, and could not open it.
+func (c *Coordinator) isLost(group uint64) bool {
+	p, err := c.find(group)
+	if err != nil {
+		return false
+	}
+	_, err = p.managed().Opened()
+	return err != nil && p.managed().Leader().Here
+}
+
 // Join is Add on any member. It does nothing if this member's catalog shows all of the partitions in the transaction.
 func (c *Coordinator) Join(ctx context.Context, p transactors.Producer, partitions []Partition) error {
 	missing := slices.DeleteFunc(groupsOf(partitions), func(group uint64) bool {

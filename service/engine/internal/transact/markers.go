@@ -62,6 +62,9 @@ func (c *Coordinator) beginMarking(t *pb.Transactor) <-chan struct{} {
 func (c *Coordinator) markAll(t *pb.Transactor) {
 	warnAt := time.Now().Add(warnAfter)
 	unmarked := t.Partitions
+	if !transactors.IsCommitted(t) { // if a lost partition returns, it aborts its part as an orphan
+		unmarked = slices.DeleteFunc(slices.Clone(unmarked), c.isLost)
+	}
 	for pause := minPause; c.checkLeads() == nil && c.table.ByNumber(t.Number).GetDecision() == t.Decision; pause = min(2*pause, maxPause) {
 		var err error
 		unmarked, err = c.markOnce(t, unmarked)

@@ -14,7 +14,7 @@ import (
 
 // An orphan is open in a partition, although the catalog has passed its number and does not list it as unfinished.
 // The catalog drops a transaction only after its markers are committed. So a forced promotion or a repair has lost
-// the marker, or the catalog's part of the transaction.
+// the marker, or the catalog's part of the transaction. Or an abort has passed a partition that could not be opened.
 
 // endOrphans ends the orphans in the partitions that this server leads.
 func (c *Coordinator) endOrphans(ctx context.Context) (err error) {

@@ -168,6 +168,8 @@ func (d *Draft) End(e End) (Producer, error) {
 		return Producer{}, WrongState.err(e.Name, "it has no transaction to end")
 	case IsCommitted(old) && !e.Commit:
 		return Producer{}, WrongState.err(e.Name, "its transaction is committed already")
+	case !IsCommitted(old) && e.Commit && isRepeated: // as after a timeout. Clients take WrongState for fatal
+		return Producer{}, Fenced.err(e.Name, "its transaction is aborted already, perhaps because it has timed out")
 	case !IsCommitted(old) && e.Commit:
 		return Producer{}, WrongState.err(e.Name, "its transaction is aborted already")
 	}

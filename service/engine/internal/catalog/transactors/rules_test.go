@@ -166,6 +166,27 @@ func TestAProducerGoesOnAfterATimeoutInItsLastEpoch(t *testing.T) {
 	require.NoError(t, err)
 }
 
+// KAFKA-20785
+func TestACommitAfterTheTimeoutIsFenced(t *testing.T) {
+	for _, isMarked := range []bool{false, true} {
+		c := newCoordinator(t)
+		p := c.init("x")
+		require.NoError(t, c.add(p, offsets("g", "a", 1)))
+		d := c.draft()
+		d.TimeOut("x", c.Find("x").Number)
+		c.apply(d)
+		if isMarked {
+			c.mark("x")
+		}
+		_, err := c.end(p, true)
+		require.Equal(t, Fenced, RefusalOf(err))
+		require.Empty(t, c.committed)
+
+		c.mark("x")
+		require.NoError(t, c.add(c.init("x"), offsets("g", "a", 1)))
+	}
+}
+
 // KAFKA-9666
 func TestAFenceThatIsNotWrittenUsesNoEpoch(t *testing.T) {
 	c := newCoordinator(t)
