@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"math"
 
@@ -12,20 +13,60 @@ import (
 type selection struct {
 	From  *place  `xor:"start" placeholder:"OFFSET" help:"Start at this offset, or at \"earliest\"."`
 	Since *moment `xor:"start" placeholder:"TIME" help:"Start at a time such as 2026-01-31T12:00:00Z, or so long ago, such as 15m or 2d."`
-	Last  *uint64 `xor:"start" placeholder:"N" help:"Start N offsets before the end."`
+	Last  *uint64 `xor:"start" placeholder:"N" help:"Start with the last N records."`
 	Limit *uint64 `short:"n" placeholder:"N" help:"Stop after N records."`
 }
 
-func (s selection) start(fallback client.Start) client.Start {
+func (s selection) start(ctx context.Context, log *client.Log, fallback client.Start) (client.Start, error) {
 	switch {
 	case s.From != nil:
-		return s.From.start
+		return s.From.start, nil
 	case s.Since != nil:
-		return client.Since(s.Since.time)
+		return client.Since(s.Since.time), nil
 	case s.Last != nil:
-		return client.Last(*s.Last)
+		return findLast(ctx, log, *s.Last)
 	}
-	return fallback
+	return fallback, nil
+}
+
+// findLast returns the start of the last n records. Markers, aborts and compaction leave offsets without a
+// record, so it counts the records, backward and in growing steps.
+func findLast(ctx context.Context, log *client.Log, n uint64) (client.Start, error) {
+	if n == 0 {
+		return client.Last(0), nil
+	}
+	bounds, err := log.Offsets(ctx)
+	if err != nil {
+		return client.Start{}, err
+	}
+	missing, end := n, bounds.HighWatermark
+	for step := n; end > bounds.StartOffset && end-bounds.StartOffset > missing; step *= 2 {
+		from := end - min(step, end-bounds.StartOffset)
+		offsets, err := recordOffsets(ctx, log, from, end)
+		if reason.Of(err) == reason.Trimmed {
+			return findLast(ctx, log, n)
+		}
+		if err != nil {
+			return client.Start{}, err
+		}
+		found := uint64(len(offsets))
+		if found >= missing {
+			return client.From(offsets[found-missing]), nil
+		}
+		missing -= found
+		end = from
+	}
+	return client.Earliest(), nil
+}
+
+func recordOffsets(ctx context.Context, log *client.Log, from, end uint64) (offsets []uint64, _ error) {
+	for r, err := range log.Tail(ctx, client.From(from), &client.TailOptions{StopAt: &end}) {
+		if err != nil {
+			return nil, err
+		}
+		offsets = append(offsets, r.Offset)
+	}
+	return offsets, nil
 }
 
 // each passes the records from start on to do, up to the limit.
@@ -78,11 +119,18 @@ func (*readCommand) Help() string {
 func (c *readCommand) Run(t *tool) error {
 	return c.call(func(server *client.Client) error {
 		log := c.view(c.of(server))
+		if c.Last != nil && (c.Limit == nil || *c.Limit > *c.Last) { // more records may arrive during the search
+			c.Limit = c.Last
+		}
+		start, err := c.start(t.ctx, log, client.Earliest())
+		if err != nil {
+			return err
+		}
 		offsets, err := log.Offsets(t.ctx)
 		if err != nil {
 			return err
 		}
-		err = c.each(t, log, c.start(client.Earliest()), &client.TailOptions{StopAt: &offsets.HighWatermark}, c.printer(t))
+		err = c.each(t, log, start, &client.TailOptions{StopAt: &offsets.HighWatermark}, c.printer(t))
 		if err == nil && offsets.DurableEnd != nil {
 			t.out.Flush() // the warning comes after the records
 			t.warn(fmt.Sprintf("the records from offset %d on wait for an open transaction: see \"tidemark transactions list\", or use --uncommitted",
@@ -107,8 +155,13 @@ func (*tailCommand) Help() string {
 
 func (c *tailCommand) Run(t *tool) error {
 	return c.call(func(server *client.Client) error {
+		log := c.view(c.of(server))
+		start, err := c.start(t.ctx, log, client.Last(10))
+		if err != nil {
+			return err
+		}
 		show := c.printer(t)
-		return c.each(t, c.view(c.of(server)), c.start(client.Last(10)), nil, func(r *client.Record) error {
+		return c.each(t, log, start, nil, func(r *client.Record) error {
 			show(r) // Flush returns its error
 			return t.out.Flush()
 		})

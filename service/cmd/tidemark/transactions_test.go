@@ -152,3 +152,20 @@ func TestRestoreCountsTheTransactionsThatItAborts(t *testing.T) {
 	_, url, _ := serve(t, "--data", "new")
 	require.Equal(t, "committed\nplain\n", tidemark("read", "--values", "-s", url).ok(t))
 }
+
+func TestLastCountsRecordsAndNoMarkers(t *testing.T) {
+	s := connect(t)
+	for _, value := range []string{"one", "two", "three"} {
+		require.NoError(t, begin(t, s, "good", value).EndTransaction(t.Context(), kgo.TryCommit))
+		require.NoError(t, begin(t, s, "bad", "a", "b", "c").EndTransaction(t.Context(), kgo.TryAbort))
+	}
+	for n, want := range []string{"", "three\n", "two\nthree\n", "one\ntwo\nthree\n", "one\ntwo\nthree\n"} {
+		require.Equal(t, want, tidemark("read", "--values", "--last", fmt.Sprint(n)).ok(t))
+	}
+	require.Equal(t, "two\n", tidemark("tail", "--values", "--last=2", "--limit=1").ok(t))
+	require.Equal(t, "c\n", tidemark("read", "--values", "--last=1", "--uncommitted").ok(t))
+
+	tidemark("trim", "--before=7").ok(t)
+	require.Equal(t, "three\n", tidemark("read", "--values", "--last=2").ok(t))
+	require.Equal(t, "three\n", tidemark("read", "--values", "--last=18446744073709551615").ok(t))
+}
