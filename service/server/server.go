@@ -38,6 +38,9 @@ type Config struct {
 	// Keys reports why a changed key file is not in force, for the metrics and the status. It may be nil.
 	Keys interface{ Err() error }
 
+	// Notices go into each status. They name doubts about the configuration, and leave the health good.
+	Notices []string
+
 	// Kafka is a second listener, for Kafka clients. Serve closes it. If it is nil, there is none.
 	Kafka net.Listener
 

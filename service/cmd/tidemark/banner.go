@@ -30,11 +30,12 @@ type summary struct {
 	Memory     int64            `json:"memory_limit,omitempty"`
 	AutoCreate bool             `json:"auto_create"`
 	Access     auth.Description `json:"access"`
+	Warnings   []string         `json:"warnings,omitempty"`
 }
 
 func (s *settings) summary() summary {
 	peer := cmp.Or(s.engine.Cluster, new(engine.Cluster)).PeerAddress
-	return summary{s.url(), s.address.String(), s.broker(), peer, s.engine.Dir, s.keys, s.engine.Memory, s.server.AutoCreate, s.server.Guard.Describe()}
+	return summary{s.url(), s.address.String(), s.broker(), peer, s.engine.Dir, s.keys, s.engine.Memory, s.server.AutoCreate, s.server.Guard.Describe(), s.server.Notices}
 }
 
 func (s *settings) url() string { return s.scheme() + s.reach(s.address) }
@@ -139,7 +140,11 @@ func (s *settings) promises() string {
 	if access.Certificate != nil {
 		tls = access.Certificate.String()
 	}
-	return columns(append(rows, "  Access\t"+who+" "+what, "  TLS\t"+tls)...)
+	rows = append(rows, "  Access\t"+who+" "+what, "  TLS\t"+tls)
+	for _, warning := range s.server.Notices {
+		rows = append(rows, "  WARNING\t"+warning)
+	}
+	return columns(rows...)
 }
 
 func (s *settings) retention() string {

@@ -2,22 +2,13 @@ package main
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"net"
-	"os"
-	"slices"
-	"strings"
 	"time"
-	"unicode/utf8"
 
-	"github.com/alecthomas/kong"
-
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/internal/group"
@@ -76,6 +67,8 @@ type serveFlags struct {
 	ReadRate        rate          `group:"Limits" env:"TIDEMARK_READ_RATE" placeholder:"SIZE" help:"The same for reads."`
 	StallTimeout    time.Duration `group:"Limits" env:"TIDEMARK_STALL_TIMEOUT" default:"30s" help:"End a call whose client stops within a message for this long."`
 	ShutdownTimeout time.Duration `group:"Limits" env:"TIDEMARK_SHUTDOWN_TIMEOUT" default:"10s" help:"The time that running requests get when the server stops."`
+
+	ignored []string // a warning for each value in the file of --config that is lost, perhaps by mistake
 }
 
 var metricsDetails = map[string]server.MetricsDetail{"partition": server.PerPartition, "log": server.PerLog, "server": server.PerServer}
@@ -141,7 +134,7 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 			AutoCreate: *cmp.Or(f.AutoCreate, &loopback),
 			Reflection: f.Reflection, Insecure: f.Insecure, Version: version(), Logger: logger, KafkaAdvertise: f.KafkaAdvertise,
 			Metrics: metricsDetails[f.MetricsPer], NumPartitions: int(f.NumPartitions), IntegerEventIDs: f.IntegerEventIDs,
-			ConsumerSession: f.ConsumerSession,
+			ConsumerSession: f.ConsumerSession, Notices: f.ignored,
 			Limits: server.Limits{
 				Connections: int(f.MaxConnections), Calls: int(f.MaxCalls),
 				RequestBytes: int64(f.RequestBudget), AnswerBytes: int64(f.AnswerBudget),
@@ -196,6 +189,9 @@ func (f *serveFlags) load(logs io.Writer) (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, warning := range f.ignored {
+		s.server.Logger.Warn("a value of the configuration is not in force", "cause", warning)
+	}
 	if s.engine.Codec, err = loadKeys(f.Keys); err != nil {
 		return nil, err
 	}
@@ -220,73 +216,4 @@ func (f *serveFlags) load(logs io.Writer) (*settings, error) {
 		err = s.loadPeerTLS()
 	}
 	return s, err
-}
-
-// BeforeResolve makes the file of --config a source of flags. Kong calls it.
-func (f *serveFlags) BeforeResolve(line *kong.Context) error {
-	flags := line.Selected().Flags
-	path := line.FlagValue(flags[slices.IndexFunc(flags, func(f *kong.Flag) bool { return f.Name == "config" })]).(string)
-	if path == "" {
-		return nil
-	}
-	data, err := human.ReadFile(path)
-	if err != nil {
-		return fmt.Errorf("--config: %w", err)
-	}
-	values, err := parseConfig(data, flags)
-	if err != nil {
-		return fmt.Errorf("%s: %w", path, err)
-	}
-	line.AddResolver(kong.ResolverFunc(func(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
-		// Kong would prefer a resolver to the environment.
-		if value, ok := values[flag.Name]; ok {
-			if _, set := os.LookupEnv(flag.Envs[0]); !set {
-				return value, nil
-			}
-		}
-		return nil, nil
-	}))
-	return nil
-}
-
-func flagsOfServe() []*kong.Flag { return newParser(new(commands)).Model.Children[0].Flags }
-
-// backslashAdvice is for a path of Windows. In "C:\new", JSON reads a newline.
-const backslashAdvice = `in a path, write \\ or / for each \`
-
-// parseConfig returns the values of a configuration file as a command line would have them.
-func parseConfig(data []byte, flags []*kong.Flag) (map[string]string, error) {
-	var object map[string]json.RawMessage
-	err := json.Unmarshal(data, &object)
-	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		if strings.Contains(err.Error(), "escape") {
-			err = fmt.Errorf("%w: %s", err, backslashAdvice)
-		}
-		return nil, fmt.Errorf("line %d: %w", human.LineAt(data, syntax.Offset-1), err)
-	} else if err != nil || object == nil || !utf8.Valid(data) {
-		return nil, errors.New("want one JSON object, in UTF-8")
-	}
-	var known []string
-	for _, flag := range flags {
-		if flag.Name != "config" {
-			known = append(known, flag.Name)
-		}
-	}
-	values := make(map[string]string)
-	for _, key := range slices.Sorted(maps.Keys(object)) {
-		text := string(object[key])
-		switch {
-		case !slices.Contains(known, key):
-			return nil, fmt.Errorf("unknown key %q, want one of %s", key, strings.Join(known, ", "))
-		case text[0] == '"':
-			json.Unmarshal(object[key], &text) // it is a valid string
-			if strings.ContainsAny(text, "\b\f\n\r\t") {
-				return nil, fmt.Errorf("key %q: got %s, which has a control character: %s", key, object[key], backslashAdvice)
-			}
-		case text[0] == '{' || text[0] == '[' || text == "null":
-			return nil, fmt.Errorf("key %q: want a string, a number, true or false", key)
-		}
-		values[key] = text
-	}
-	return values, nil
 }

@@ -165,6 +165,7 @@ func FuzzConfig(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if values, err := parseConfig(data, flags); err == nil {
 			require.Less(t, len(values), len(flags))
+			require.LessOrEqual(t, len(repeatedKeys("c.json", data)), len(values))
 		}
 	})
 }
