@@ -155,6 +155,12 @@ func (a *answer) addTo(o offer, s *step) {
 			o[s.name+": value of "+path] = fmt.Sprintf("%q", all)
 		}
 	}
+	if slices.Contains(s.same, "*") && a.result == "0" {
+		o[s.name+": output"] = "lines"
+		if len(a.first) == 0 && a.fields["text"] == nil {
+			o[s.name+": output"] = "nothing"
+		}
+	}
 	for path, pattern := range s.forms {
 		if a.hasForm(path, pattern) {
 			o[s.name+": form of "+path] = pattern
