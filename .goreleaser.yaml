@@ -77,9 +77,9 @@ nfpms:
     scripts:
       postinstall: service/deploy/systemd/postinstall.sh
       preremove: service/deploy/systemd/preremove.sh
-    overrides: # for useradd
-      deb: {dependencies: [passwd]}
-      rpm: {dependencies: [/usr/sbin/useradd]}
+    overrides: # the scripts call useradd and getent, and the unit calls kill. Each Debian has sh and getent
+      deb: {dependencies: [passwd, procps]}
+      rpm: {dependencies: [/bin/sh, /usr/bin/getent, /usr/bin/kill, /usr/sbin/useradd]}
 
 changelog:
   disable: true # CHANGELOG.md has it

@@ -19,7 +19,7 @@ import (
 // may pair a library with a newer core.
 var serviceDiagram = []row{
 	{".", ""},
-	{"cmd/tidemark", "client cluster server engine compact auth/devcert auth internal/group internal/backup internal/mounts internal/plain internal/rollout internal/seeds /internal/human " + messages},
+	{"cmd/tidemark", "client cluster server engine compact auth/devcert auth internal/group internal/backup internal/hangup internal/mounts internal/plain internal/rollout internal/seeds /internal/human " + messages},
 	{"faults", "client engine internal/check internal/servertest/daemon " + messages},
 	{"examples/grpc", messages},
 	{"examples/orders", "client " + messages},
@@ -108,6 +108,7 @@ var serviceDiagram = []row{
 	{"internal/check", ""},
 	{"internal/descriptors", ""},
 	{"internal/gate", ""},
+	{"internal/hangup", ""},
 	{"internal/mounts", ""},
 	{"internal/rollout", ""},
 	{"internal/share", ""},

@@ -206,6 +206,14 @@ func New(config Config) *Server {
 // NotLeader. Kafka clients wait.
 func (s *Server) Attach(e *engine.Engine) { s.opened <- e }
 
+// Ready returns nil if /readyz passes, and otherwise its reason.
+func (s *Server) Ready() error {
+	if why := s.unready(); why != "" {
+		return errors.New(why)
+	}
+	return nil
+}
+
 func (s *Server) attach(e *engine.Engine) {
 	s.config.Engine = e
 	s.groups = group.New(e, group.Config{Logger: s.config.Logger, Session: s.config.ConsumerSession, MayRead: s.tenantMayRead})

@@ -77,8 +77,8 @@ func (s *settings) certified(host string, port int) string {
 	return net.JoinHostPort(host, strconv.Itoa(port))
 }
 
-// banner is the text with which a server starts.
-func (s *settings) banner(program string) string {
+// banner is the text with which a server starts. Under systemd, it has nothing that is meant for a terminal.
+func (s *settings) banner(t *tool) string {
 	bound := func(address *net.TCPAddr) string {
 		if s.reach(address) == address.String() {
 			return ""
@@ -89,12 +89,18 @@ func (s *settings) banner(program string) string {
 	if s.kafka != nil {
 		where += ", and on " + s.broker() + bound(s.kafka) + " for Kafka clients"
 	}
-	advice := s.suggestions
-	if s.peers != nil {
-		advice = s.memberAdvice
+	paragraphs := []string{"Tidemark listens on " + where + ".", s.promises()}
+	if !t.systemd.started && s.server.Engine.ClusterID() != "" {
+		paragraphs = append(paragraphs, s.suggestions(t.program))
 	}
-	return fmt.Sprintf("Tidemark listens on %s.\n\n%s\n\n%s\n\nWatch the logs at %s/ in a browser. Ctrl-C stops the server.",
-		where, s.promises(), advice(program), s.url())
+	if advice := s.memberAdvice(t.program); advice != "" {
+		paragraphs = append(paragraphs, advice)
+	}
+	last := "Watch the logs at " + s.url() + "/ in a browser."
+	if !t.systemd.started {
+		last += " Ctrl-C stops the server."
+	}
+	return strings.Join(append(paragraphs, last), "\n\n")
 }
 
 func (s *settings) promises() string {

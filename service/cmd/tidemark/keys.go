@@ -8,12 +8,10 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/human"
@@ -71,21 +69,17 @@ func (r *keyRefusal) Err() error {
 
 // watchKeys reloads the keys after each SIGHUP, until ctx ends. The check needs the engine, so a signal
 // during the start waits until the caller has passed that to opened.
-func (s *settings) watchKeys(ctx context.Context) (opened func(*engine.Engine)) {
+func (s *settings) watchKeys(ctx context.Context, hangups <-chan os.Signal) (opened func(*engine.Engine)) {
 	mount := mounts.Of(s.keys)
-	refusal, hangups := new(keyRefusal), make(chan os.Signal, 1)
+	refusal := new(keyRefusal)
 	s.server.Keys = refusal
-	if s.keys != "" {
-		signal.Notify(hangups, syscall.SIGHUP)
-		context.AfterFunc(ctx, func() { signal.Stop(hangups) })
+	if s.keys == "" {
+		return func(*engine.Engine) {}
 	}
 	watch := func(logs *engine.Engine) {
-		for {
-			select {
-			case <-hangups:
+		for range hangups {
+			if ctx.Err() == nil { // otherwise the engine may be closed
 				s.reportReload(cmp.Or(logs.ReloadKeys(), mount.Err()), refusal)
-			case <-ctx.Done():
-				return
 			}
 		}
 	}

@@ -127,7 +127,7 @@ func main() {
 		restore() // a second signal ends the program at once
 		interrupt()
 	})
-	t := &tool{ctx: ctx, program: programName(), stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr}
+	t := &tool{ctx: ctx, program: programName(), systemd: findSystemd(), stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr}
 	os.Exit(t.run(os.Args[1:]))
 }
 
@@ -136,6 +136,7 @@ type tool struct {
 	// Set by the caller of run.
 	ctx            context.Context // ends when the user interrupts the program
 	program        string          // starts this program in the user's shell
+	systemd        systemd
 	stdin          io.Reader
 	stdout, stderr io.Writer
 	parserOptions  []kong.Option // set only by tests

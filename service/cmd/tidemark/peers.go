@@ -216,16 +216,17 @@ func (s *settings) memberRows() []string {
 	}
 }
 
-// memberAdvice says what to do next with a member.
+// memberAdvice says what to do next with a member. It returns "" if there is nothing to do.
 func (s *settings) memberAdvice(program string) string {
-	name, address := quote(s.engine.Name), quote(s.engine.Cluster.PeerAddress)
 	switch {
+	case s.peers == nil:
 	case s.server.Engine.ClusterID() == "":
+		name, address := quote(s.engine.Name), quote(s.engine.Cluster.PeerAddress)
 		return fmt.Sprintf("This server waits to be added to a cluster. Run one of these, with the address of a member:\n\n"+
 			"  %s members add --server ADDRESS %s %s\n  %[1]s members replace --server ADDRESS %[2]s %[3]s    if %[2]s has lost its data\n\n"+
 			"To found a new cluster instead, start it with --bootstrap.", program, name, address)
 	case s.engine.Cluster.Bootstrap:
-		return s.suggestions(program) + "\n\nLeave --bootstrap out from now on. If the directory is ever lost, it would found a second cluster."
+		return "Leave --bootstrap out from now on. If the directory is ever lost, it would found a second cluster."
 	}
-	return s.suggestions(program)
+	return ""
 }

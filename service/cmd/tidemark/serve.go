@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/cluster"
 	"github.com/tidemark/tidemark/service/engine"
+	_ "github.com/tidemark/tidemark/service/internal/hangup" // for the time before and after Run
 	"github.com/tidemark/tidemark/service/internal/seeds"
 	"github.com/tidemark/tidemark/service/server"
 )
@@ -32,10 +33,11 @@ const (
 )
 
 func (c *serveCommand) Run(t *tool) error {
-	hangups := make(chan os.Signal, 1)
-	signal.Notify(hangups, syscall.SIGHUP)
-	defer close(hangups)
-	defer signal.Stop(hangups)
+	// Both come before the files are read, so no signal about a later change gets lost.
+	hangups, stopHangups := catchHangups()
+	defer stopHangups()
+	keyHangups, stopKeyHangups := catchHangups()
+	defer stopKeyHangups()
 
 	// The data directory comes last, so a server that cannot start leaves no files.
 	s, err := c.load(t.stderr)
@@ -54,23 +56,26 @@ func (c *serveCommand) Run(t *tool) error {
 
 	// The probes get their answers while the engine opens.
 	ctx, stop := context.WithCancel(t.untilDevEnds())
-	s.onOpen = s.watchKeys(ctx)
+	s.onOpen = s.watchKeys(ctx, keyHangups)
 	front, served := server.New(s.server), make(chan error, 1)
 	defer stop()
 	go func() { served <- front.Serve(ctx, l.clients) }()
 	addThreads()
 	go limitGarbage(ctx, s.server.Limits)
-	closeEngine, err := s.openUnlessInterrupted(t.ctx, l.peers)
+	start := s.newStartup(t.systemd)
+	closeEngine, err := s.openUnlessInterrupted(t.ctx, l.peers, start)
 	if closeEngine == nil {
 		stop()
 		return errors.Join(err, <-served)
 	}
 	front.Attach(s.server.Engine)
-	t.put(s.summary(), "%s", s.banner(t.program))
+	t.put(s.summary(), "%s", s.banner(t))
 	t.out.Flush() // the server also runs if nobody reads this
+	go start.follow(ctx, front, s.server.Engine)
 
 	defer context.AfterFunc(t.ctx, func() {
 		s.server.Logger.Info("stopping; a second signal stops at once")
+		t.systemd.notify(s.server.Logger, "STOPPING=1")
 		resigning, cancel := context.WithTimeout(ctx, min(resignFor, s.server.Limits.Shutdown))
 		defer cancel()
 		front.Resign(resigning)
@@ -79,6 +84,16 @@ func (c *serveCommand) Run(t *tool) error {
 	ended := make(chan error, 1)
 	go func() { ended <- errors.Join(<-served, closeEngine()) }()
 	return awaitEnd(s.server.Engine, ended, stop)
+}
+
+// catchHangups returns a channel that gets each SIGHUP, until stop closes it.
+func catchHangups() (_ <-chan os.Signal, stop func()) {
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	return hangups, func() {
+		signal.Stop(hangups)
+		close(hangups)
+	}
 }
 
 func (s *settings) reloadAfter(hangups <-chan os.Signal) {
@@ -126,12 +141,12 @@ func (l *listeners) close() {
 
 // openUnlessInterrupted is openEngine, but returns two nils soon after ctx has ended. The process must
 // then end. For the files that is a crash, and the next start recovers them.
-func (s *settings) openUnlessInterrupted(ctx context.Context, peers net.Listener) (func() error, error) {
+func (s *settings) openUnlessInterrupted(ctx context.Context, peers net.Listener, start *startup) (func() error, error) {
 	var closeAll func() error
 	opened := make(chan error, 1)
 	go func() {
 		var err error
-		if closeAll, err = s.openEngine(ctx, peers); err == ctx.Err() {
+		if closeAll, err = s.openEngine(ctx, peers, start); err == ctx.Err() {
 			err = nil
 		}
 		opened <- err
@@ -152,7 +167,7 @@ func (s *settings) openUnlessInterrupted(ctx context.Context, peers net.Listener
 
 // openEngine sets s.server.Engine, and connects a member with the others. With seeds, it waits for
 // their cluster until ctx ends.
-func (s *settings) openEngine(ctx context.Context, peers net.Listener) (closeAll func() error, err error) {
+func (s *settings) openEngine(ctx context.Context, peers net.Listener, start *startup) (closeAll func() error, err error) {
 	var network *cluster.Transport
 	var list seeds.List
 	disconnect := func() {}
@@ -160,7 +175,7 @@ func (s *settings) openEngine(ctx context.Context, peers net.Listener) (closeAll
 		network = cluster.New(cluster.Config{Listener: peers, TLS: s.peers.tls, Logger: s.engine.Logger})
 		s.engine.Cluster.Network, disconnect, list = network, network.Close, s.peers.seeds
 	}
-	logs, err := seeds.Open(ctx, list, s.engine)
+	logs, err := seeds.Open(ctx, list, s.engine, start.waitsForSeeds)
 	if err != nil {
 		disconnect()
 		return nil, explainOpen(err)

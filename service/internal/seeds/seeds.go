@@ -55,15 +55,17 @@ type Server struct {
 	*engine.Engine
 	seeds   List
 	options engine.Options
+	waits   func(context.Context, error)
 }
 
 // Open is [engine.Open]. If this is the first seed and it is empty, Open waits until it knows whether
 // a cluster exists, and otherwise founds one. With seeds, options needs a Cluster and a Logger.
+// Open and [Server.Await] call waits with the cause, each time before they try again.
 //
 // Start the network only afterwards. If two servers each take themselves for the first, neither
 // then answers the other, and neither founds a cluster.
-func Open(ctx context.Context, seeds List, options engine.Options) (_ *Server, err error) {
-	s := &Server{seeds: seeds, options: options}
+func Open(ctx context.Context, seeds List, options engine.Options, waits func(context.Context, error)) (_ *Server, err error) {
+	s := &Server{seeds: seeds, options: options, waits: waits}
 	if s.Engine, err = engine.Open(options); err != nil {
 		return nil, err
 	} else if len(seeds) == 0 || seeds[0].Name != options.Name || s.ClusterID() != "" {
@@ -219,6 +221,7 @@ func (s *Server) retry(ctx context.Context, try func() error) error {
 			due = time.Now().Add(quietFor)
 			s.options.Logger.Warn("waiting for the cluster of --seeds", "cause", strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
+		s.waits(ctx, err)
 		select {
 		case <-time.After(retryEvery):
 		case <-s.Down():

@@ -63,9 +63,11 @@ func (w *world) options(name, address string) engine.Options {
 	return engine.Options{Dir: w.t.TempDir(), Name: name, Reserve: -1, Logger: slog.New(w), Cluster: &engine.Cluster{Network: w, PeerAddress: address}}
 }
 
+func ignoreWait(context.Context, error) {}
+
 // open opens a server, and connects it.
 func (w *world) open(seeds List, o engine.Options) *Server {
-	s, err := Open(w.ctx, seeds, o)
+	s, err := Open(w.ctx, seeds, o, ignoreWait)
 	require.NoError(w.t, err)
 	w.t.Cleanup(func() { s.Close() })
 	w.servers.Store(o.Cluster.PeerAddress, s)
@@ -119,7 +121,7 @@ func (w *world) stalls(do func(context.Context) error) (cause string) {
 
 func (w *world) stallsInOpen(name string) string {
 	return w.stalls(func(ctx context.Context) error {
-		s, err := Open(ctx, abc, w.options(name, name+":1"))
+		s, err := Open(ctx, abc, w.options(name, name+":1"), ignoreWait)
 		if err == nil {
 			s.Close()
 		}
