@@ -147,7 +147,7 @@ func (c *appendCommand) appendFile(t *tool, a *appender) error {
 		}
 		input = file
 	}
-	bar := progressbar.DefaultSilent(-1)
+	bar := progressbar.NewOptions(-1, progressbar.OptionSetVisibility(false))
 	if !isTerminal(input) { // a bar would write over the user's typing
 		bar = t.progress("append", total)
 	}
