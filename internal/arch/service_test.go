@@ -19,16 +19,16 @@ import (
 // may pair a library with a newer core.
 var serviceDiagram = []row{
 	{".", ""},
-	{"cmd/tidemark", "client cluster server engine compact auth/devcert auth internal/group internal/backup internal/hangup internal/mounts internal/plain internal/rollout internal/seeds /internal/human " + messages},
+	{"cmd/tidemark", "client cluster server engine compact auth/devcert auth internal/group internal/backup internal/hangup internal/mounts internal/plain internal/rollout internal/seeds internal/sockets /internal/human " + messages},
 	{"faults", "client engine internal/check internal/servertest/daemon " + messages},
 	{"examples/grpc", messages},
 	{"examples/orders", "client " + messages},
 	{"internal/servertest", "cluster server engine auth internal/ports /internal/testheap " + messages},
 	{"internal/apache", "internal/servertest/daemon internal/ports"}, // for tests
 	{"internal/servertest/daemon", ""},
-	{"client", "internal/gather gen/commitlog/v1/commitlogv1connect " + messages},
+	{"client", "internal/gather internal/sockets gen/commitlog/v1/commitlogv1connect " + messages},
 	{"server", "internal/kafka internal/kafka/wire internal/group engine internal/backup internal/budget internal/expand auth internal/descriptors internal/plain internal/share gen/commitlog/v1/commitlogv1connect " + messages},
-	{"cluster", "engine auth " + messages},
+	{"cluster", "engine auth internal/sockets " + messages},
 	{"internal/seeds", "engine " + messages},
 
 	{"internal/kafka", ofKafka("metadata produce fetch offsets groups transactions topics replicas login security") +
@@ -114,6 +114,7 @@ var serviceDiagram = []row{
 	{"internal/share", ""},
 	{"internal/outline", ""},
 	{"internal/gather", ""},
+	{"internal/sockets", ""},
 	{"deploy", ""},                      // only tests
 	{"internal/access", ""},             // for tests
 	{"internal/apache/conformance", ""}, // only tests

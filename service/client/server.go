@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
+	"github.com/tidemark/tidemark/service/internal/sockets"
 )
 
 // An election takes up to a second. So a shorter wait for a silent leader would gain nothing.
@@ -142,10 +143,10 @@ func (s *server) dial(ctx context.Context, network, address string) (net.Conn, e
 	s.mu.Lock()
 	life := s.mu.life
 	s.mu.Unlock()
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	defer context.AfterFunc(life, cancel)()
-	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
+	conn, err := sockets.Dial(ctx, network, address)
 	if err != nil {
 		return nil, causeOr(life, err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/sockets"
 )
 
 const (
@@ -67,7 +68,7 @@ type Transport struct {
 func New(config Config) *Transport {
 	config.Logger = cmp.Or(config.Logger, slog.New(slog.DiscardHandler))
 	if config.Dial == nil {
-		config.Dial = new(net.Dialer).DialContext
+		config.Dial = sockets.Dial
 	}
 	t := &Transport{config: config, calls: make(chan struct{}, maxCalls)}
 	t.ctx, t.stop = context.WithCancel(context.Background())

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine"
 	_ "github.com/tidemark/tidemark/service/internal/hangup" // for the time before and after Run
 	"github.com/tidemark/tidemark/service/internal/seeds"
+	"github.com/tidemark/tidemark/service/internal/sockets"
 	"github.com/tidemark/tidemark/service/server"
 )
 
@@ -112,7 +113,7 @@ type listeners struct{ clients, kafka, peers net.Listener }
 // open also sets the ports in s.
 func (l *listeners) open(s *settings) (err error) {
 	listen := func(address *net.TCPAddr, advice string) (net.Listener, error) {
-		listener, err := net.Listen("tcp", address.String())
+		listener, err := sockets.Listen(address)
 		if err != nil {
 			return nil, advise(err, "Choose another address %s.", advice)
 		}
