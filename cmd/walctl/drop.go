@@ -4,9 +4,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"path/filepath"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/edit"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/kind"
+	"github.com/tidemark/tidemark/wal/journal"
 )
 
 var dropCommand = command{
@@ -25,6 +28,9 @@ without it. For a lost journal, pass its root. Then run "walctl verify" on each 
 that had just begun a segment needs a repair. A state machine may lose its only
 snapshot. It then does not open, and you must restore it. A raft node may lose its vote,
 so drop marks these logs as restored.
+
+For a Tidemark server, run drop only if "tidemark verify" says so, and as the server's
+user. drop then names the logs that were not closed, and makes a new journal.
 
 drop deletes no log, and takes nothing from a log that its journal can complete. The
 program must not run.
@@ -56,25 +62,42 @@ lags, also run "walctl archive" first, or the archive gets a gap.`,
 				}
 				return exitSound, t.out.put(deletedLine{Consumer: consumer, Lag: lag})
 			}
+			isServer := kind.IsServer(t.outside.FS(), args[0])
+			if isServer {
+				t.nameOpenLogs(args[0])
+			}
 			dropped, err := t.outside.Drop(args[0])
 			if err != nil {
 				return exitError, fmt.Errorf("drop: %w", againWithSpace(err))
 			}
-			return exitSound, t.out.put(dropLine{Dir: args[0], Dropped: dropped})
+			return exitSound, t.out.put(dropLine{Dir: args[0], Dropped: dropped, isServer: isServer})
 		}
 	},
+}
+
+// nameOpenLogs says which logs of a server were not closed, before they lose their journal.
+func (t *tool) nameOpenLogs(root string) {
+	for _, log := range kind.Journal.Dependents(t.outside.FS(), filepath.Join(root, journal.Dir)) {
+		fmt.Fprintf(t.out.stderr, "walctl: %s was not closed. Without its journal, it may lack acknowledged records\n", log)
+	}
 }
 
 type dropLine struct {
 	_       struct{} `doc:"what was given up"`
 	Dir     string   `json:"dir" doc:"directory of the log"`
 	Dropped bool     `json:"dropped" doc:"false: there was nothing to give up"`
+
+	isServer bool
 }
 
 const lostVoteNote = "A raft node among them may have lost its vote. It must join its group again as a new node, " +
 	"and refuses to start without its option AcceptRestored."
 
 func (l dropLine) String() string {
+	if l.Dropped && l.isServer {
+		return fmt.Sprintf("the server in %s goes on without the records that only its journal had\n"+
+			"Before you start it, run: tidemark verify %s\n", l.Dir, words.Quoted(l.Dir))
+	}
 	if l.Dropped {
 		return fmt.Sprintf("gave up the records that only a journal had for %s\nIf it has logs, run walctl verify on each: "+
 			"they may need a repair.\n%s\n", l.Dir, lostVoteNote)

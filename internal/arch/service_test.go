@@ -95,7 +95,7 @@ var serviceDiagram = []row{
 	{"engine/internal/catalog/rosters", ofEngine("catalog/takeovers") + "engine/raft " + messages},
 	{"engine/internal/catalog/takeovers", messages},
 	{"engine/internal/placement", ""},
-	{"engine/internal/storage", "engine/raft compact internal/descriptors internal/gate " + messages},
+	{"engine/internal/storage", "engine/raft compact internal/descriptors internal/gate /internal/archivefile " + messages},
 	{"engine/raft", "internal/gather " + messages},
 
 	{"compact", "internal/gate"},

@@ -139,6 +139,12 @@ func (e *Engine) Status(ctx context.Context) *pb.Status {
 	if err := e.dir.JournalErr(); err != nil {
 		status.Warnings = append(status.Warnings, reason.Text(err.Error()))
 	}
+	if loss := e.dir.LossNotice(); loss != "" {
+		status.Notices = append(status.Notices, reason.Text(loss))
+	}
+	for _, doubt := range e.logs.Doubts() {
+		status.Notices = append(status.Notices, doubt+"; the group skips new records until tidemark groups reset moves it")
+	}
 	return status
 }
 

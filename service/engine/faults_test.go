@@ -232,7 +232,7 @@ func TestOpenRefusesADirectoryThatIsNotItsOwn(t *testing.T) {
 	}
 	for want, spoil := range map[string]func(*rig){
 		"use a newer tidemark":    write(identityName, `{"format":7,"server_id":{}}`),
-		"restore it from a copy":  write(identityName, `{"form`),
+		"That loses no record":    write(identityName, `{"form`),
 		"put the right directory": write(identityName, `{"format":1,"server_id":"other"}`),
 		"but no server.json":      remove(identityName),
 		"the meta log: ":          remove(metaDirName),

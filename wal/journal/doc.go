@@ -40,7 +40,7 @@
 //     refuses such a log only if a journal above it has its records, or if ROOT/journal is an empty
 //     directory.
 //   - If another log has taken the path of a crashed one, the replay drops the records of the crashed
-//     one, with a warning.
+//     one, with a warning. In the directory of a Tidemark server it keeps them.
 //   - If the journal is damaged, or the caller may not read it, Open creates a new log without the
 //     check. Any other error in reading the journal fails that Open.
 //   - A log that was moved elsewhere and linked back is found only by its path below the root.

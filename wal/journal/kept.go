@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/redo"
@@ -75,7 +76,9 @@ func dirsAbove(path string) (dirs []string) {
 func (j *Journal) keep(t target, cause error) {
 	path := t.Path(j.root)
 	err := fmt.Errorf("journal: it has records that %s lacks, and keeps them for the next start: %w", path, cause)
-	if errors.Is(cause, fs.ErrNotExist) {
+	if errors.Is(cause, fs.ErrNotExist) && kind.IsServer(j.files, j.root) {
+		err = fmt.Errorf("%w; run tidemark verify %q", err, j.root)
+	} else if errors.Is(cause, fs.ErrNotExist) {
 		err = fmt.Errorf("%w. Put the log back, or give the records up with Journal.Drop or walctl drop on %s", err, filepath.Dir(path))
 	}
 	if vfs.IsUnreadable(cause) { // a write to a part of a page reads that page
@@ -141,6 +144,19 @@ func (j *Journal) checkNotKept(dir string) error {
 		}
 		return nil
 	})
+}
+
+// Awaits returns an error if the journal keeps records for a log in or below dir, because Open could not write them.
+// So dir is not empty, even if it has no files. The error is fs.ErrNotExist if a segment is missing.
+func (j *Journal) Awaits(dir string) error {
+	dir, err := j.files.Abs(dir)
+	if err != nil {
+		return err
+	}
+	if list := j.keptBelow(dir); len(list) > 0 {
+		return j.whyKept(list[0])
+	}
+	return nil
 }
 
 // Drop gives up the records that the journal keeps for the logs in and below dir, which must be

@@ -81,8 +81,9 @@ func (j *Journal) renewMarks() {
 // giveUpJournal lets the separated logs in and below dir open without their journal, and marks them as restored. If dir is a root whose
 // journal is lost, it gets a new one. It reports whether it has changed anything.
 func giveUpJournal(fsys vfs.FS, dir string) (changed bool, _ error) {
+	isWanted := kind.IsServer(fsys, dir) && isLost(fsys, dir) // a server never makes a second journal
 	for log := range kind.LogsBelow(fsys, dir, kind.MostSearched) {
-		if _, err := redo.MarkedRoot(fsys, log); !errors.Is(err, wal.ErrNeedsJournal) {
+		if _, err := redo.MarkedRoot(fsys, log); !errors.Is(err, wal.ErrNeedsJournal) && !(isWanted && hasCrashed(fsys, log)) {
 			continue
 		}
 		lock, err := fsys.Lock(filepath.Join(log, segment.LockName))
@@ -98,7 +99,7 @@ func giveUpJournal(fsys vfs.FS, dir string) (changed bool, _ error) {
 		}
 		changed = true
 	}
-	if checkNew(fsys, dir) == nil {
+	if !isWanted && checkNew(fsys, dir) == nil {
 		return changed, nil
 	}
 	j, err := Open(dir, &Options{FS: fsys, AcceptLoss: true})
@@ -126,14 +127,11 @@ func removeMark(fsys vfs.FS, dir string) error {
 // Older releases left no marks. But if a directory waits for the journal, as a mount point does, then any
 // log that was not closed is such a sign.
 func checkNew(fsys vfs.FS, root string) error {
-	dir := filepath.Join(root, Dir)
-	if vfs.HasFile(fsys, filepath.Join(dir, segment.FrontName)) {
+	if !isLost(fsys, root) {
 		return nil
 	}
+	dir := filepath.Join(root, Dir)
 	has, err := fsys.List(dir)
-	if slices.ContainsFunc(has, func(name string) bool { return filepath.Ext(name) == segment.Ext }) {
-		return nil // wal.Open reports the damage
-	}
 	waits := err == nil && !slices.Contains(has, segment.LockName) // with that file, an Open was interrupted
 	for log := range kind.LogsBelow(fsys, root, mostSearched) {
 		marked, err := redo.MarkedRoot(fsys, log)
@@ -144,6 +142,16 @@ func checkNew(fsys vfs.FS, root string) error {
 		}
 	}
 	return nil
+}
+
+// isLost reports whether nothing is left of a journal in root. If only a part is, wal.Open reports the damage.
+func isLost(fsys vfs.FS, root string) bool {
+	dir := filepath.Join(root, Dir)
+	if vfs.HasFile(fsys, filepath.Join(dir, segment.FrontName)) {
+		return false
+	}
+	names, _ := fsys.List(dir) // wal.Open meets the same error
+	return !slices.ContainsFunc(names, func(name string) bool { return filepath.Ext(name) == segment.Ext })
 }
 
 // mostSearched is the number of names at which Open looks. Other logs are checked when they are opened.

@@ -54,6 +54,15 @@ func (o *Outside) FS() wal.FS { return outsideFS{o.journals.FS(), o} }
 // Reads go on without the rest of that journal, so the logs may lack their newest records.
 func (o *Outside) Err() error { return o.journals.Err() }
 
+// Missing returns the paths of the segments for which the journal in root has records, and that are gone or replaced.
+// Their logs lack acknowledged records, even if they look whole. If the journal cannot be read, see [Outside.Err].
+func (o *Outside) Missing(root string) (paths []string) {
+	for _, t := range o.journals.Missing(root) {
+		paths = append(paths, t.Path(root))
+	}
+	return paths
+}
+
 // Close closes the journals that it has read. Close the logs first.
 func (o *Outside) Close() error { return o.journals.Close() }
 

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -67,7 +68,8 @@ func (j *Journal) cancelReplayed(targets []target) error {
 
 // rewrite makes writes to a segment durable. If the log there has another segment or none of that
 // name, its recovery judges the loss. A directory without FRONT counts as missing: wal.Open creates
-// one even if it then cannot lock it.
+// one even if it then cannot lock it. A server never puts one log in the place of another. So there
+// such a log is an older copy, and the segment counts as missing too.
 func (j *Journal) rewrite(t target, writes []extent) error {
 	path := t.Path(j.root)
 	f, err := j.files.Open(path, vfs.ReadWrite)
@@ -82,6 +84,8 @@ func (j *Journal) rewrite(t target, writes []extent) error {
 	}
 	if err != nil {
 		return err
+	} else if !found && kind.IsServer(j.files, j.root) {
+		return &fs.PathError{Op: "find", Path: path, Err: fs.ErrNotExist}
 	} else if !found {
 		j.options.Logger.Warn("journal: dropping the records of a segment that was removed or replaced", "path", path)
 		return nil

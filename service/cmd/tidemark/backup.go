@@ -148,6 +148,8 @@ func (c *backupCommand) runOnce(t *tool, w *backup.Writer) (incomplete bool, err
 	has := "The backup has all records"
 	if r.Incomplete {
 		has = "The backup is INCOMPLETE. Of the other partitions, it has all records"
+	} else if r.Warned {
+		has = "The server may have lost records: see the warnings. Of the other partitions, the backup has all records"
 	}
 	t.put(r, "%s %s that were acknowledged before %s.", stored, has, formatTime(r.AsOf.UnixMilli()))
 	t.out.Flush() // the backup also goes on if nobody reads this

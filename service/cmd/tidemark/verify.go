@@ -36,6 +36,8 @@ type verifyCommand struct{ dataArgument }
 func (*verifyCommand) Help() string {
 	return `It checks every checksum, that each directory is in its place, that no batch is missing, that every batch decodes, and that the checkpoints match. It changes nothing, and works beside a running server.
 
+A partition is damaged if the journal has records that its files lack. If the journal itself is lost, verify names the partitions that may lack records, and the command that goes on without them. Notes list the losses that were accepted in this way. An older copy of the journal, or of another part of the directory, may go unnoticed: put back only the whole directory.
+
 On a member of a cluster, it checks the partitions that this member has, and says how many of all these are. A copy that may lack records does not count. Notes about copies that arrive or leave do not change the exit code.
 
 A move or a repair gives a member's copy a new generation, in logs/ID/PARTITION.GENERATION. Older generations are not checked. Without the meta log, verify and dump take the newest one. A file *.damaged beside a copy is the member's mark of damage, and keeps that copy from running.
@@ -45,7 +47,7 @@ For encrypted data it needs no key to check the checksums. It then names a log b
 The worst verdict decides the exit code:
 
 	sound       0  nothing is wrong
-	doubtful    3  an interrupted write, or damage that costs no record
+	doubtful    3  an interrupted write, damage that costs no record, or a group's offset beyond the end
 	unreadable  1  a file cannot be read, or a newer version wrote it
 	damaged     2  durable data is damaged, missing or in the wrong place`
 }
@@ -68,11 +70,11 @@ func (c *verifyCommand) Run(t *tool) error {
 	if err != nil {
 		return err
 	}
-	worst, findings := engine.Sound, ""
+	worst, findings := engine.Sound, c.describeAll(reports)
 	var notes []string
 	rows := []string{"LOG\tPARTITION\tSTART\tEND\tVERDICT"}
 	for _, r := range reports {
-		worst, findings = max(worst, r.Verdict), findings+c.describeFindings(r)+describeUncommitted(r)
+		worst, findings = max(worst, r.Verdict), findings+describeUncommitted(r)
 		if notes = append(notes, r.Notes...); t.json {
 			putJSON(t.out, r) // run reports an error of the output
 		} else if r.Log == "" {
@@ -134,18 +136,70 @@ func (d dataArgument) describeEncryption(reports []engine.Report) string {
 		entries, count(partitions, "partition"))
 }
 
-// describeFindings returns a paragraph with an empty line after it, or nothing for a sound log.
-func (d dataArgument) describeFindings(r engine.Report) string {
+// describeAll returns the paragraphs of describeFindings. The partitions of a log that need the same steps share one.
+func (d dataArgument) describeAll(reports []engine.Report) string {
+	type steps struct {
+		log, advice string
+		verdict     engine.Verdict
+		generation  uint64
+	}
+	var paragraphs [][]engine.Report
+	shared := map[steps]int{}
+	for _, r := range reports {
+		if len(r.Findings) != 1 || r.Findings[0].Offsets != nil {
+			paragraphs = append(paragraphs, []engine.Report{r})
+			continue
+		}
+		key := steps{r.Log, r.Findings[0].Advice, r.Verdict, r.Generation}
+		if _, ok := shared[key]; !ok {
+			shared[key] = len(paragraphs)
+			paragraphs = append(paragraphs, nil)
+		}
+		paragraphs[shared[key]] = append(paragraphs[shared[key]], r)
+	}
+	var text strings.Builder
+	for _, alike := range paragraphs {
+		text.WriteString(d.describeFindings(alike[0], alike[1:]...))
+	}
+	return text.String()
+}
+
+// partitionRanges returns a text such as "0 to 7, 9". The reports are in order.
+func partitionRanges(reports []engine.Report) string {
+	var ranges []string
+	for len(reports) > 0 {
+		n := 1
+		for n < len(reports) && reports[n].Partition == reports[0].Partition+n {
+			n++
+		}
+		text := fmt.Sprint(reports[0].Partition)
+		if n > 1 {
+			text += fmt.Sprint(" to ", reports[n-1].Partition)
+		}
+		ranges = append(ranges, text)
+		reports = reports[n:]
+	}
+	return strings.Join(ranges, ", ")
+}
+
+// describeFindings returns a paragraph with an empty line after it, or nothing for a sound log. Each of the alike
+// partitions has one finding, with the same advice as that of r.
+func (d dataArgument) describeFindings(r engine.Report, alike ...engine.Report) string {
 	if len(r.Findings) == 0 {
 		return ""
 	}
-	name := "Log " + partitionFlags{r.Log, uint32(r.Partition)}.String()
+	name, partition := "Log "+partitionFlags{r.Log, uint32(r.Partition)}.String(), fmt.Sprint(r.Partition)
 	if r.Log == "" {
 		name = "The meta log"
+	} else if len(alike) > 0 {
+		name, partition = fmt.Sprintf("Log %s, in the partitions %s,", r.Log, partitionRanges(append([]engine.Report{r}, alike...))), "N"
 	}
 	text := fmt.Sprintf("%s is %s:\n", name, r.Verdict)
 	for i, f := range r.Findings {
 		text += "  Problem  " + f.Problem + "\n"
+		if len(alike) > 0 {
+			text += fmt.Sprintf("           The others are alike. --json has %s more.\n", count(uint64(len(alike)), "problem"))
+		}
 		switch o := f.Offsets; {
 		case o == nil:
 		case o.Before == nil:
@@ -164,10 +218,10 @@ func (d dataArgument) describeFindings(r engine.Report) string {
 			fmt.Sprintf("    tidemark dump %s --log LOG --partition N --json > saved.json\n", d.arguments(r))
 	} else if r.Verdict == engine.Damaged && r.Member != "" {
 		text += "  If no other member has this partition, copy the readable records to a new log:\n" +
-			fmt.Sprintf("    tidemark dump %s --log %s --partition %d --generation %d --json > saved.json\n    %s\n",
-				d.arguments(r), quote(r.Log), r.Partition, r.Generation, loadSaved)
+			fmt.Sprintf("    tidemark dump %s --log %s --partition %s --generation %d --json > saved.json\n    %s\n",
+				d.arguments(r), quote(r.Log), partition, r.Generation, loadSaved)
 	} else if r.Verdict == engine.Damaged {
-		text += "  If it stays damaged, and you have no copy:\n    " + strings.Join(d.salvage(r), "\n    ") + "\n"
+		text += "  If it stays damaged, and you have no backup:\n    " + strings.Join(d.salvage(r, partition), "\n    ") + "\n"
 	}
 	return text + "\n"
 }
@@ -186,7 +240,7 @@ const loadSaved = "tidemark append --log NEW --records -f saved.json"
 
 // salvage returns the steps that keep all readable records of a damaged log. They copy them to a new
 // log, so that no offset of the old one gets another record.
-func (d dataArgument) salvage(r engine.Report) []string {
+func (d dataArgument) salvage(r engine.Report, partition string) []string {
 	if r.Log == "" {
 		return []string{
 			"Start a server on a new directory. Then copy each log of the table, such as #1:",
@@ -198,7 +252,8 @@ func (d dataArgument) salvage(r engine.Report) []string {
 		"A trim drops all earlier records. In a compacted log those are the current values of their keys.",
 		"A compacted log can give up only the damaged records: tidemark logs compact " + quote(r.Log) + " --drop-damaged",
 		"To keep all readable records, copy them to a new log, where they get new offsets:",
-		fmt.Sprintf("  tidemark dump %s --log %s --partition %d --json > saved.json", d.arguments(r), quote(r.Log), r.Partition), "  " + loadSaved,
+		fmt.Sprintf("  tidemark dump %s --log %s --partition %s --json > saved.json", d.arguments(r), quote(r.Log), partition), "  " + loadSaved,
+		"Copy its other partitions too, before you delete the old log.",
 	}
 }
 

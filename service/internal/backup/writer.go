@@ -56,7 +56,8 @@ type Result struct {
 	Full       bool      `json:"full"` // the run has begun that series
 	Pieces     int       `json:"pieces"`
 	Bytes      int64     `json:"bytes"`
-	Incomplete bool      `json:"incomplete"` // some partitions lack records: see Writer.Warn
+	Warned     bool      `json:"warned,omitempty"` // the server has named a partition that lacks records, or may
+	Incomplete bool      `json:"incomplete"`       // some partitions lack records: see Writer.Warn
 }
 
 // Run returns once the store has all records that the server had acknowledged before the call.
@@ -112,6 +113,7 @@ func (w *Writer) copy(ctx context.Context, req *pb.ReadBackupRequest, r *Result)
 		}
 		for _, problem := range piece.Problems {
 			w.Warn("the backup lacks records: " + problem)
+			r.Warned = true
 		}
 		if len(piece.Cursor) == 0 {
 			r.AsOf, r.Series, r.Incomplete = time.UnixMilli(piece.AsOfMs).UTC(), w.series.id, piece.Incomplete

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -110,6 +111,25 @@ func (j *Journals) targetsIn(v *view) []Target {
 	defer j.mu.Unlock()
 	j.err = cmp.Or(j.err, v.refresh())
 	return v.writes.Targets()
+}
+
+// Missing returns the segments that have writes in the journal in root, and are not at their places.
+func (j *Journals) Missing(root string) []Target {
+	root, err := j.base.Abs(root)
+	if err != nil {
+		return nil
+	}
+	v := j.viewOf(root)
+	if v == nil || v.root != root {
+		return nil
+	}
+	missing := slices.DeleteFunc(j.targetsIn(v), func(t Target) bool { return !t.isMissing(j.base, root) })
+	if len(missing) == 0 {
+		return nil
+	}
+	time.Sleep(lookEvery) // a running owner cancels the writes before it removes a segment
+	still := j.targetsIn(v)
+	return slices.DeleteFunc(missing, func(t Target) bool { return !slices.Contains(still, t) })
 }
 
 type overlayFS struct {

@@ -82,6 +82,17 @@ func (t Target) IsIn(file io.ReaderAt) (bool, error) {
 	return salt == t.Salt, err
 }
 
+// isMissing reports whether the place of t certainly has no file, or another segment.
+func (t Target) isMissing(fsys vfs.FS, root string) bool {
+	file, err := fsys.Open(t.Path(root), vfs.ReadOnly)
+	if err != nil {
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	defer file.Close() // it was only read
+	found, err := t.IsIn(file)
+	return err == nil && !found
+}
+
 // opens reports whether the opening group in file is that of t.
 func (t Target) opens(file io.ReaderAt) bool {
 	id, _ := segment.ParseName(filepath.Base(t.Name))

@@ -30,6 +30,16 @@ func fromAdvice(log content.Log, plan *recovery.Plan) []string {
 	return []string{"To take what is damaged from a backup or another copy: walctl repair -from COPY " + log.Operands()}
 }
 
+// serverAdvice replaces all steps that lose something, if the log is that of a Tidemark server. Otherwise it is nil.
+func serverAdvice(log content.Log) []string {
+	root := kind.ServerOf(log.FS, log.Path)
+	if root == "" {
+		return nil
+	}
+	return []string{"This log is a part of a Tidemark server, and fits only its other files. " +
+		"To learn what is lost, and what else to do: tidemark verify " + words.Quoted(root)}
+}
+
 // adviceBeforeRepair names no range to give up, since a repair may make it smaller.
 func (l Loss) adviceBeforeRepair() []string {
 	repair := "To repair what can be repaired without any loss: walctl repair " + l.log.Operands()
@@ -67,7 +77,9 @@ const (
 // remedies says how to get records back. lastResort says how to end the log before the damage, or is empty.
 func (l Loss) remedies() (lines []string, lastResort string) {
 	lines = l.rescueAdvice()
-	switch {
+	switch server := serverAdvice(l.log); {
+	case server != nil:
+		return append(lines, server...), ""
 	case l.Kind.HasStreams: // and walctl lacks the keys to them
 		return append(lines, passKeysForStreams), ""
 	case l.isOwnerHidden():

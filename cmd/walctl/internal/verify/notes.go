@@ -150,6 +150,10 @@ func (v *Result) noteCut(n *Notes) {
 
 // noteRefusal says whether Open refuses a corrupt log, and what can be done.
 func (v *Result) noteRefusal(ctx context.Context, n *Notes) error {
+	if server := serverAdvice(v.log); !v.found.any && server != nil {
+		*n = append(*n, server...)
+		return nil
+	}
 	if !v.found.any {
 		n.addf("Open refuses this directory and changes nothing. If a log was here, nothing is left of it. %s.", kind.Plain.Restore)
 		return nil

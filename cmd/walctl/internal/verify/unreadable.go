@@ -204,6 +204,9 @@ func (u *Unreadable) Advice(from string) (lines []string) {
 		lines = append(lines, "The sector may hide the end of the log. Nothing says whether later records were acknowledged.")
 	}
 	lines = append(lines, "A disk may return such bytes later. Check its cable and the kernel's log before you give them up.")
+	if serverAdvice(u.log) != nil {
+		return append(lines, u.AdviceAfterRepair()...)
+	}
 	flags := "-accept-loss " + u.Records()
 	if from != "" {
 		flags += " -from " + words.Quoted(from)

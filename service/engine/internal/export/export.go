@@ -103,6 +103,7 @@ func (p *piece) beginRun(began time.Time) {
 		c.Catalog, c.CatalogLsn, c.CatalogBytes = c.Number, lsn, uint64(size)
 		p.data.Catalog, p.room = state, p.room-size
 	}
+	p.problems = append(p.problems, p.set.Doubts()...)
 	known := backup.ByPartition(c.Positions)
 	c.BeganMs, c.Positions, c.Pending, c.End, c.Laps = began.UnixMilli(), nil, 0, nil, 0
 	for _, log := range state.Logs {

@@ -171,6 +171,8 @@ func (c *partitionCheck) forMember() Report {
 			r.Findings[i].Advice = "This copy does not run again. To read more of it, try walctl repair on a copy of " + c.WALDir
 		} else if f.Verdict == Damaged {
 			r.Findings[i].Advice = c.replicaAdvice(f.Problem)
+		} else if f.needsRemedy() { // a member stops as a whole if its disk fails
+			r.Findings[i].Advice = d.MemberAdvice(f.Problem)
 		}
 	}
 	return *r

@@ -10,7 +10,9 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 
+	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
@@ -41,7 +43,7 @@ func (v Verdict) MarshalText() ([]byte, error) { return []byte(v.String()), nil 
 type Report struct {
 	Log       string    `json:"log"` // "" for the meta log; "#" and the id if the meta log is damaged or encrypted
 	Partition int       `json:"partition"`
-	Dir       string    `json:"dir"` // of the write-ahead log
+	Dir       string    `json:"dir"` // of the write-ahead log; "" for an empty partition without files
 	Verdict   Verdict   `json:"verdict"`
 	Start     uint64    `json:"start_offset"`
 	Next      uint64    `json:"next_offset"` // after the last readable record
@@ -60,7 +62,7 @@ type Report struct {
 	Generation  uint64       `json:"generation,omitempty"` // of the copy; a move or a repair gives it a new one
 	Partial     bool         `json:"partial,omitempty"`    // the copy may lack records, because of a move or a repair
 
-	Notes []string `json:"notes,omitempty"` // about moves, repairs and transactions; they are no findings
+	Notes []string `json:"notes,omitempty"` // about moves, repairs, transactions and accepted losses; they are no findings
 
 	// Partitions is the number of partitions in the cluster, of which a member may have only some. It is
 	// set in the report on a member's meta log, if that log is readable.
@@ -81,6 +83,9 @@ type Span struct {
 	Before *uint64 `json:"before"` // nil: up to the end of the log, wherever that was
 }
 
+// needsRemedy reports whether data is damaged, or lies on a bad sector.
+func (f Finding) needsRemedy() bool { return f.Verdict == Damaged || f.Advice == sectorAdvice }
+
 func (r *Report) add(f Finding) {
 	r.Verdict, r.Findings = max(r.Verdict, f.Verdict), append(r.Findings, f)
 }
@@ -92,6 +97,7 @@ func Verify(ctx context.Context, dir string, codec *wal.Codec, progress func(don
 	}
 	defer d.Close()
 	head, logs := d.verifyMeta()
+	d.verifyJournal(&head)
 	var checks []*partitionCheck
 	var done, total int64
 	for _, log := range logs {
@@ -110,11 +116,17 @@ func Verify(ctx context.Context, dir string, codec *wal.Codec, progress func(don
 		if err := c.run(ctx, func(wal.LSN, entry.Entry) error { return nil }); err != nil {
 			return nil, err
 		}
+		c.checkClaim()
 		done += c.size
 	}
 	progress(done, total)
 
-	d.verifyJournal(&head)
+	if err := d.Err(); err != nil && !d.lacksJournal { // a partition was left open with another journal or path
+		head.add(d.journalFinding(err))
+	}
+	if d.claims != nil && !d.lacksJournal {
+		d.checkStrayRecords(&head, checks)
+	}
 	reports := []Report{d.forMember(head)}
 	now, err := d.loadMeta()
 	for _, c := range checks {
@@ -155,6 +167,7 @@ func Dump(ctx context.Context, dir string, codec *wal.Codec, log string, partiti
 	if err != nil {
 		return Report{}, err
 	}
+	d.findAwaited()
 	c := d.newCheck(found, held)
 	err = c.run(ctx, func(lsn wal.LSN, e entry.Entry) error {
 		if e.Count > 0 && e.Next() <= c.report.Start {
@@ -205,6 +218,7 @@ func CheckDirectory(path, name string, codec *wal.Codec, lost []segment.KeyID, c
 // directory is a data directory that a server may be changing.
 type directory struct {
 	storage.Outside
+	proofs
 
 	// Set by loadMeta.
 	made   uint64     // on a member: see pb.ReplicaState
@@ -212,11 +226,11 @@ type directory struct {
 }
 
 func openDirectory(path string, codec *wal.Codec) (*directory, error) {
-	d := &directory{Outside: storage.Inspect(path, "", codec)}
+	d := &directory{Outside: storage.Inspect(path, "", codec), proofs: proofs{mayRebuild: map[uint64]bool{}}}
 	_, err := d.ReadIdentity()
 	if errors.Is(err, fs.ErrNotExist) {
 		if len(d.logsOnDisk()) > 0 {
-			return nil, storage.MissingIdentity(path)
+			return nil, d.MissingIdentity()
 		}
 		return nil, fmt.Errorf("%s is not a data directory: %w", path, err)
 	}
@@ -290,6 +304,7 @@ func (d *directory) verifyMeta() (Report, []*pb.LogCommand) {
 		report.add(findingOf(err, nil))
 		return report, onDisk
 	}
+	d.readClaims(m)
 	view := m.View()
 	if d.Identity().MemberID != 0 {
 		for range view.Slots {
@@ -299,38 +314,23 @@ func (d *directory) verifyMeta() (Report, []*pb.LogCommand) {
 	for _, log := range onDisk {
 		// A member that has rejoined keeps its logs while its meta log catches up.
 		if d.Identity().MemberID == 0 && log.LogId >= view.NextLogID && used[log.LogId] {
-			report.add(Finding{
-				Verdict: Damaged, Problem: d.LogDir(log.LogId) + " is not in the meta log, which may be an older copy",
-				Advice: "Restore the newest meta log, or move that directory away.",
-			})
+			report.add(unknownFinding(log.LogId, d.LogDir(log.LogId)))
+		} else if listed := view.ByID(log.LogId); d.Identity().MemberID == 0 && listed != nil {
+			d.checkPartitionCount(&report, listed)
 		}
 	}
 	return report, slices.SortedFunc(slices.Values(view.Logs), func(a, b *pb.LogCommand) int { return cmp.Compare(a.Log, b.Log) })
 }
 
-// verifyJournal adds the findings about the journal to the report on the meta log.
-func (d *directory) verifyJournal(report *Report) {
-	if !d.Identity().HasJournal() {
-		return
+// verifyJournal adds the findings about the journal to the report on the meta log, and what they mean for that log.
+func (d *directory) verifyJournal(head *Report) {
+	for _, f := range d.readJournal() {
+		head.add(f)
 	}
-	found := Report{Dir: d.JournalDir()}
-	if plan := found.examine(d.FS()); plan != nil {
-		if err := cmp.Or(plan.Refusal(), d.Err()); err != nil {
-			found.add(d.journalFinding(err))
-		}
+	d.checkNotAwaited(head, d.Meta())
+	if plan, err := recovery.Examine(recovery.Config{FS: d.FS(), Dir: head.Dir, Live: true}); err == nil && plan.Exists { // verifyMeta reports the rest
+		d.checkLosses(head, d.Meta(), plan, fmt.Sprint("LSN ", plan.Report.Last+1))
 	}
-	for _, f := range found.Findings {
-		f.Problem = storage.JournalName + ": " + f.Problem
-		report.add(f)
-	}
-}
-
-func (d *directory) journalFinding(err error) Finding {
-	f := findingOf(err, nil)
-	if f.Verdict == Damaged {
-		f.Advice = "Each partition may lack its newest records until the journal is whole. " + repairAdvice(d.JournalDir())
-	}
-	return f
 }
 
 // logsOnDisk returns the logs that have a directory. The name of each is "#" and its id.
@@ -362,22 +362,18 @@ func (d *directory) newCheck(log *pb.LogCommand, held storage.Copy) *partitionCh
 	return c
 }
 
-const restoreAdvice = "Stop the server, and restore the directory from a copy."
-
-func repairAdvice(dir string) string {
-	return fmt.Sprintf("Stop the server, and run: walctl repair %q\n"+
-		"That undoes a flipped bit. Do not add -accept-loss: it drops all later records too.", dir)
-}
-
 // findingOf describes an error from the files or the entries of a log.
 func findingOf(err error, offsets *Span) Finding {
-	f := Finding{Verdict: Unreadable, Problem: err.Error(), Offsets: offsets, Advice: "Make the files readable, and verify again."}
+	f := Finding{Verdict: Unreadable, Problem: storage.InOwnWords(err).Error(), Offsets: offsets, Advice: "Make the files readable, and verify again."}
 	if info := reason.InfoOf(err); info != nil {
 		f.Problem = info.Message
 	}
+	f.Problem = strings.TrimSuffix(f.Problem, "; run tidemark verify")
 	switch r := cmp.Or(reason.Of(err), storage.ReasonOf(err)); {
 	case r == reason.Corrupt || errors.Is(err, fs.ErrNotExist):
 		f.Verdict, f.Advice = Damaged, restoreAdvice
+	case errors.Is(err, wal.ErrUnreadable):
+		f.Advice = sectorAdvice
 	case errors.Is(err, wal.ErrKey):
 		f.Advice = "Add the key with that id to the key file, and verify again."
 	case r == reason.Unsupported:

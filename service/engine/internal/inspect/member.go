@@ -75,7 +75,7 @@ func (d *directory) forMember(r Report) Report {
 	}
 	r.Member = d.Identity().Name
 	for i, f := range r.Findings {
-		if f.Verdict == Damaged {
+		if f.needsRemedy() {
 			r.Findings[i].Advice = d.MemberAdvice(f.Problem)
 		}
 	}

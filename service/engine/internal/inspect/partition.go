@@ -117,13 +117,16 @@ type partitionCheck struct {
 
 // run fills in the report. It returns only errors of ctx and of visit.
 func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entry) error) (err error) {
+	if c.directory.checkNotAwaited(&c.report, c.Location) && c.store.LacksFiles(c.Location) {
+		return nil
+	}
 	needsFiles := c.checkFileless()
 	if !needsFiles {
 		return nil
 	}
 	// The checkpoint comes first: a running server keeps the log ahead of it.
 	if c.saved, err = ondisk.ReadCheckpoint(c.store, c.Location); err != nil {
-		c.badCheckpoint(err.Error())
+		c.unusableCheckpoint(err)
 	}
 	defer c.forgetOffsets()
 	c.state, c.report.Start, c.report.Next = committed.Empty(), c.saved.Start, c.saved.Start
@@ -139,7 +142,7 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 	if c.first = plan.Report.First; refusal == nil && strings.TrimSuffix(owner, storage.WithRuns) != c.Owner {
 		c.report.add(Finding{
 			Verdict: Damaged, Problem: fmt.Sprintf("%s belongs to %.100q, want %q", c.WALDir, owner, c.Owner),
-			Advice: "Stop the server, and put the right directory in its place.",
+			Advice: restoreAdvice,
 		})
 		return ctx.Err()
 	}
@@ -163,7 +166,7 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 		c.report.add(Finding{
 			Verdict: Damaged, Offsets: &Span{c.report.Next, &c.saved.Next},
 			Problem: fmt.Sprintf("%s ends at LSN %d, but its checkpoint shows that LSN %d was durable", c.WALDir, plan.Report.Last, c.saved.LSN),
-			Advice:  fmt.Sprintf("If you have restored an older copy on purpose, remove %q.\nNew records then reuse these offsets. Otherwise stop the server, and restore a newer copy.", c.CheckpointFile()),
+			Advice:  fmt.Sprintf("%s\nOr give up these offsets and any later ones, which new records then reuse: remove %q.", restoreAdvice, c.CheckpointFile()),
 		})
 	}
 	if c.report.Verdict == Damaged && c.group == nil && c.missingKey == nil && c.lastLost <= c.saved.LSN {
@@ -172,6 +175,11 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 			c.report.excuseTrimmed()
 		}
 	}
+	end := fmt.Sprint("offset ", c.report.Next)
+	if c.missingKey != nil {
+		end = fmt.Sprint("LSN ", plan.Report.Last+1)
+	}
+	c.directory.checkLosses(&c.report, c.Location, plan, end)
 	c.noteTransactions()
 	return nil
 }
@@ -193,10 +201,17 @@ func (c *partitionCheck) checkFileless() (needsFiles bool) {
 	switch {
 	case flaw == nil:
 	case flaw.StopsPartition:
-		c.report.add(Finding{Verdict: Damaged, Problem: flaw.Problem, Advice: flaw.Advice})
+		advice := restoreAdvice
+		if c.directory.offersRebuild(c.slot.Log) {
+			advice = rebuildAdvice(c.store.Fileless(c.slot.Log.LogId))
+		}
+		c.report.add(Finding{Verdict: Damaged, Problem: flaw.Problem, Advice: advice})
 		return false
 	default:
 		c.report.add(Finding{Verdict: Doubtful, Problem: flaw.Problem, Advice: flaw.Advice})
+	}
+	if isFileless {
+		c.report.Dir = ""
 	}
 	return !isFileless
 }
@@ -289,6 +304,18 @@ func (c *partitionCheck) check(record wal.Record) (e entry.Entry, ok bool) {
 		}
 	}
 	return e, true
+}
+
+// unusableCheckpoint reports an error of ReadCheckpoint. A start does not replace a file that it cannot read.
+func (c *partitionCheck) unusableCheckpoint(err error) {
+	if _, isUnread := errors.AsType[*fs.PathError](err); !isUnread {
+		c.badCheckpoint(err.Error())
+		return
+	}
+	c.report.add(Finding{
+		Verdict: Doubtful, Problem: err.Error(),
+		Advice: fmt.Sprintf("No record is lost. Make the file readable. If you cannot, stop the server, and remove %q.", c.CheckpointFile()),
+	})
 }
 
 func (c *partitionCheck) badCheckpoint(problem string) {

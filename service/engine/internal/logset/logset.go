@@ -246,3 +246,27 @@ func (s *Set) Clean(ctx context.Context) {
 		}
 	}
 }
+
+// Doubts names the partitions of a single server that end before a group's offset, or the first few of them. A member
+// has none: it may be behind, and the other members show what it has lost.
+func (s *Set) Doubts() (doubts []string) {
+	const most = 5
+	if s.Dir.Identity().MemberID != 0 {
+		return nil
+	}
+	for c := range s.Catalog.Claims() {
+		log := s.byName()[c.Log]
+		if log == nil || int(c.Partition) >= len(log.partitions) {
+			continue
+		}
+		bounds, err := log.partitions[c.Partition].Bounds()
+		if err != nil || c.Offset <= bounds.Next {
+			continue
+		}
+		if len(doubts) == most {
+			return append(doubts, "more partitions end before the offset of a group: tidemark verify lists them")
+		}
+		doubts = append(doubts, c.Doubt(storage.PartitionName(log.command, int(c.Partition)), bounds.Next))
+	}
+	return doubts
+}

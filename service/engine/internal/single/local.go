@@ -3,6 +3,7 @@ package single
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 
@@ -63,8 +64,11 @@ func (p *local) open() error {
 	if err != nil {
 		p.CloseRuns()
 		log.Close()
+		return err
 	}
-	return err
+	bounds, _ := p.Bounds() // it fails only after Close
+	p.server.dir.NoteLoss(p.Location, log, fmt.Sprint("offset ", bounds.Next))
+	return nil
 }
 
 // SetWAL gives the partition its write-ahead log. The backlog asks for the sync of each append.

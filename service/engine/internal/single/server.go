@@ -52,6 +52,7 @@ func Open(set *logset.Set) (_ *Server, err error) {
 	}
 	s.time, err = set.Catalog.Replay(s.MetaLog.Records, s.MetaLog.FirstLSN(), catalog.NoRaft)
 	view := set.Catalog.View()
+	s.dir.Witness = set.Catalog.HadRecords
 	if err = storage.Translate(storage.MetaName, err); err == nil {
 		err = s.sweep(view)
 	}

@@ -48,6 +48,10 @@ type Dir struct {
 	EmptyLog func() (*wal.Log, error)
 	fileless filelessLists
 
+	// Witness is set before the first use of a Fileless. It may be nil.
+	Witness Witness
+	losses  losses
+
 	votes     voteFiles
 	creations chan struct{} // see raft.Fileless.Turns
 	lobby     chan struct{}

@@ -21,11 +21,23 @@ func Translate(where string, err error) error {
 	if err == nil || reason.Of(err) != reason.None {
 		return err
 	}
-	e := reason.New(ReasonOf(err), "%s: %w", where, err)
+	e := reason.New(ReasonOf(err), "%s: %w", where, InOwnWords(err))
 	if damage, ok := errors.AsType[*wal.CorruptError](err); ok {
 		e.Info.Lsn, e.Info.Path = uint64(damage.LSN), reason.Text(damage.Path)
 	}
 	return e
+}
+
+// InOwnWords replaces the text of an error whose remedy is for a program with a log of its own, and would harm a server.
+func InOwnWords(err error) error {
+	switch {
+	case errors.Is(err, wal.ErrNeedsJournal):
+		problem, _, _ := strings.Cut(err.Error(), ". Put both back")
+		return plainError{err, problem + "; run tidemark verify"}
+	case errors.Is(err, wal.ErrRestored):
+		return plainError{err, "walctl has given up records of it, so the member may have lost votes and entries"}
+	}
+	return err
 }
 
 func ReasonOf(err error) reason.Reason {
@@ -36,7 +48,7 @@ func ReasonOf(err error) reason.Reason {
 		return reason.Failed
 	case errors.Is(err, wal.ErrNoSpace), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return reason.NoSpace
-	case errors.Is(err, wal.ErrCorrupt), errors.Is(err, wal.ErrNeedsJournal), errors.Is(err, entry.ErrMalformed):
+	case errors.Is(err, wal.ErrCorrupt), errors.Is(err, wal.ErrNeedsJournal), errors.Is(err, wal.ErrRestored), errors.Is(err, entry.ErrMalformed):
 		return reason.Corrupt
 	case errors.Is(err, wal.ErrVersion), errors.Is(err, entry.ErrVersion):
 		return reason.Unsupported
@@ -78,7 +90,7 @@ func (d *Dir) MemberAdvice(problem string) string {
 			fmt.Sprintf(`If it prints "repaired" and "the log is whole", remove %q if that exists, and start the member.`, filepath.Join(dir, damagedFile)))
 	}
 	return strings.Join(append(steps,
-		"Never pass -accept-loss to walctl repair, cut a log or restore a copy: the others rely on this member's records.",
+		"Never pass -accept-loss to walctl repair, run walctl drop, cut a log or restore a copy: the others rely on this member's records.",
 		replace+", a majority of the voters must run without it: see tidemark status.",
 		"Only then move its directory away, start it on an empty one without --bootstrap, and run: tidemark members replace "+name,
 		"Without a majority, discard no directory. Start or repair the other members. The last resort is: tidemark promote --force",
@@ -89,7 +101,7 @@ var lostFile = regexp.MustCompile(`is gone|is missing|are missing`)
 
 // CopyAdvice returns the steps for a damaged replica whose partition has no sound majority.
 func (d *Dir) CopyAdvice(at Location, problem string) string {
-	repair := "put its own lost files back"
+	repair := "undo the move or the unmount that has taken its files (never use a copy)"
 	if found := damagedSegment.FindStringSubmatch(problem); found != nil && !lostFile.MatchString(problem) {
 		repair = fmt.Sprintf("run walctl repair %q (for a large batch with -search 1048576, and never with -accept-loss)", filepath.Join(d.Path, found[1]))
 	}

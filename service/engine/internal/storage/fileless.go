@@ -72,12 +72,16 @@ func (l *filelessLists) forget(logID uint64) {
 }
 
 // Has reports whether partition n is in the list, and has no data at its location. A copy of a running server may
-// have an older list than its partitions. If only a damaged list could tell, the error has the reason Corrupt.
+// have an older list than its partitions. If only a damaged list could tell, or if the journal has records that
+// the files lack, the error has the reason Corrupt.
 func (f *Fileless) Has(n int, at Location) (bool, error) {
+	if err := f.dir.checkNotAwaited(at); err != nil {
+		return false, err
+	}
 	f.saving.Lock()
 	err := f.load()
 	listed := err == nil && f.saved.Bit(n) == 1
-	if f.isLost && !listed && f.dir.lacksFiles(at) {
+	if f.isLost && !listed && f.dir.LacksFiles(at) {
 		err = reason.New(reason.Corrupt, "%s has no files, and the list of empty partitions %s is damaged; run tidemark verify",
 			at.Name, f.path())
 	}
@@ -105,23 +109,25 @@ func (f *Fileless) Flaw(n, partitions int, at Location) *FilelessFlaw {
 	if err := f.load(); err != nil {
 		return nil
 	}
-	mayBeMissing := f.sound == 0 && partitions > MostMadeAtOnce
+	mayBeMissing := f.sound == 0 && partitions > MostMadeAtOnce && f.dir.Identity().IsRaised()
 	switch {
 	case f.sound == 1 && n == 0:
 		return oneDamagedCopy(f.path())
-	case (f.isLost || mayBeMissing) && f.dir.lacksFiles(at):
-		return &FilelessFlaw{
-			StopsPartition: true,
-			Problem:        fmt.Sprintf("%s has no files, and the list of empty partitions %s is missing or damaged", at.Name, f.path()),
-			Advice: fmt.Sprintf("Stop the server. If a partition without files has ever had records, restore a backup.\n"+
-				"Otherwise run: echo %s > %q", rebuildWord, f.path()),
+	case (f.isLost || mayBeMissing) && f.dir.LacksFiles(at):
+		problem := at.Name + " has no files, and nothing says that it is empty"
+		if f.isLost {
+			problem = fmt.Sprintf("%s has no files, and the list of empty partitions %s is damaged", at.Name, f.path())
 		}
+		return &FilelessFlaw{StopsPartition: true, Problem: problem}
 	}
 	return nil
 }
 
-// lacksFiles reports whether a partition certainly has neither data nor a write-ahead log.
-func (d *Dir) lacksFiles(at Location) bool {
+// RebuildCommand returns the command by which an operator says that the partitions without files are empty.
+func (f *Fileless) RebuildCommand() string { return fmt.Sprintf("echo %s > %q", rebuildWord, f.path()) }
+
+// LacksFiles reports whether a partition certainly has neither data nor a write-ahead log.
+func (d *Dir) LacksFiles(at Location) bool {
 	names, _ := d.List(at.WALDir) // isBlank meets the same error
 	return !slices.Contains(names, segment.FrontName) && d.isBlank(at)
 }
@@ -221,7 +227,8 @@ func (f *Fileless) load() error {
 	return nil
 }
 
-// rebuild lists all partitions that have no files. It replaces the word, which must not excuse a later loss. Requires saving.
+// rebuild lists all partitions that have no files, unless the witness knows of their records. It replaces the word, which
+// must not excuse a later loss. Requires saving.
 func (f *Fileless) rebuild() error {
 	names, err := f.dir.List(f.dir.LogDir(f.id))
 	if err != nil {
@@ -231,8 +238,13 @@ func (f *Fileless) rebuild() error {
 	for _, name := range names {
 		dir := filepath.Join(f.dir.LogDir(f.id), name)
 		n, err := strconv.ParseUint(name, 10, 16) // the number of a partition has 16 bits
-		if err == nil && !f.dir.lacksFiles(Location{Dir: dir, WALDir: filepath.Join(dir, walDir)}) {
+		if err == nil && !f.dir.LacksFiles(Location{Dir: dir, WALDir: filepath.Join(dir, walDir)}) {
 			bits.SetBit(bits, int(n), 0)
+		}
+	}
+	if f.dir.Witness != nil {
+		for n := range f.dir.Witness(f.id) {
+			bits.SetBit(bits, n, 0)
 		}
 	}
 	if f.dir.journal != nil {

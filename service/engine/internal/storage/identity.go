@@ -129,8 +129,38 @@ func (d *Dir) CheckName() error {
 	return nil
 }
 
-func MissingIdentity(dir string) error {
-	return reason.New(reason.Corrupt, "%s has logs, but no %s: restore that file from a copy", dir, identityFile)
+// MissingIdentity is the error for a directory with logs and without server.json.
+func (d *Dir) MissingIdentity() error {
+	return d.lostIdentity(fmt.Errorf("%s has logs, but no %s", d.Path, identityFile))
+}
+
+// lostIdentity adds the remedy to an error about server.json. An older copy of that file may lack a migration or a
+// promotion. But a single server needs only its id, which the meta log has too.
+func (d *Dir) lostIdentity(cause error) error {
+	if id := d.idInMetaLog(); id != "" {
+		data, _ := json.Marshal(Identity{Format: singleFormat + withJournal + withOwners, ServerID: id}) // it has only numbers and strings
+		return reason.New(reason.Corrupt, "%w. That loses no record. Stop the server, and run: echo '%s' > %q", cause, data, filepath.Join(d.Path, identityFile))
+	}
+	return reason.New(reason.Corrupt, "%w. If it is a member of a cluster, and a majority runs without it, move its directory away, "+
+		"start it on an empty one without --bootstrap, and run tidemark members replace with its name. "+
+		"If it is a single server with encrypted data, repeat this with --keys. Otherwise: %s", cause, RestoreAdvice)
+}
+
+// idInMetaLog returns the id of a single server that has a journal, or "".
+func (d *Dir) idInMetaLog() string {
+	if names, _ := d.List(d.JournalDir()); len(names) == 0 {
+		return ""
+	}
+	log, err := d.ReadLog(d.Meta().WALDir)
+	if err != nil {
+		return ""
+	}
+	defer log.Close()
+	id, isSingle := strings.CutPrefix(string(log.Meta()), ownerPrefix)
+	if !isSingle {
+		return ""
+	}
+	return strings.TrimSuffix(id, metaSuffix)
 }
 
 // ReadIdentity reads server.json. If there is none, the error is fs.ErrNotExist.
@@ -148,9 +178,9 @@ func (d *Dir) ReadIdentity() (id Identity, err error) {
 	case id.Format > newestFormat:
 		return id, reason.New(reason.Unsupported, "%s has format %d, and this version reads format %d: use a newer tidemark", path, id.Format, newestFormat)
 	case err != nil:
-		return id, reason.New(reason.Corrupt, "%s: %w; restore it from a copy", path, err)
+		return id, d.lostIdentity(fmt.Errorf("%s is damaged: %w", path, err))
 	case id.Format < singleFormat || id.ServerID == "" || (id.Format%withJournal == 0) != (id.ClusterID != "" && id.MemberID != 0):
-		return id, reason.New(reason.Corrupt, "%s lacks its format or an id; restore it from a copy", path)
+		return id, d.lostIdentity(fmt.Errorf("%s lacks its format or an id", path))
 	}
 	d.identity.Store(&id)
 	return id, nil
@@ -171,6 +201,9 @@ func (d *Dir) Claim() (*wal.Log, error) {
 	}
 	if err == nil {
 		err = d.OpenJournal()
+	}
+	if err == nil {
+		err = Translate(MetaName, d.keepLossMark(d.Meta()))
 	}
 	if err != nil {
 		return nil, err
@@ -199,6 +232,7 @@ func (d *Dir) Claim() (*wal.Log, error) {
 		log.Close()
 		return nil, err
 	}
+	d.NoteLoss(d.Meta(), log, fmt.Sprint("LSN ", log.LastLSN()+1))
 	return log, nil
 }
 
@@ -223,7 +257,7 @@ func (d *Dir) CheckUnused() error {
 		switch {
 		case name == metaDir, name == journal.Dir, name == identityFile+files.TempSuffix, name == restoringFile, isOfFileSystem(name):
 		case name == LogsDir:
-			return MissingIdentity(d.Path)
+			return d.MissingIdentity()
 		default:
 			return fmt.Errorf("%s is not a data directory, and not empty: it has %q", d.Path, name)
 		}
@@ -298,7 +332,8 @@ func (d *Dir) OwnerOf(p Location, meta []byte, last wal.LSN) string {
 // CheckOwner returns an error unless the write-ahead log at p names the right owner.
 func (p Location) CheckOwner(got string) error {
 	if got != p.Owner {
-		return reason.New(reason.Corrupt, "%s belongs to %.100q, want %q: put the right directory in its place", p.WALDir, got, p.Owner)
+		return reason.New(reason.Corrupt, "%s belongs to %.100q, want %q: if it was moved or mounted by mistake, put the right directory in its place, "+
+			"and never a copy of it; otherwise run tidemark verify", p.WALDir, got, p.Owner)
 	}
 	return nil
 }
@@ -311,7 +346,7 @@ const WithRuns = " with runs"
 // BeginRuns leaves an empty manifest.
 func (p Location) CheckNoRuns(m compact.Manifest, err error) error {
 	if err == nil && m.End > 0 {
-		return reason.New(reason.Corrupt, "%s: %s is an older copy than %s; restore both from one copy", p.Name, p.WALDir, p.RunsDir())
+		return reason.New(reason.Corrupt, "%s: %s is an older copy than %s; run tidemark verify", p.Name, p.WALDir, p.RunsDir())
 	} else if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -320,7 +355,7 @@ func (p Location) CheckNoRuns(m compact.Manifest, err error) error {
 
 // NoEntries is the error for a write-ahead log that a tool has emptied. A trim keeps the last entry.
 func (p Location) NoEntries() error {
-	return reason.New(reason.Corrupt, "%s: %s has lost all entries, and with them its offsets; restore it, or delete the log", p.Name, p.WALDir)
+	return reason.New(reason.Corrupt, "%s: %s has lost all entries, and with them its offsets; run tidemark verify", p.Name, p.WALDir)
 }
 
 // Decode decodes an entry of a partition.

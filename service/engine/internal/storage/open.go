@@ -81,9 +81,12 @@ func (d *Dir) CreateAdmittedPartition(at Location, config *pb.LogConfig) (*wal.L
 func (d *Dir) OpenPartition(at Location, config *pb.LogConfig, expect wal.LSN) (*wal.Log, error) {
 	options := d.partitionOptions(at, config)
 	options.MustExist, options.ExpectLSN = true, expect
+	if err := d.keepLossMark(at); err != nil {
+		return nil, Translate(at.Name, err)
+	}
 	log, err := d.openLog(at.WALDir, &options)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = reason.New(reason.Corrupt, "%s: its files are missing: %w; restore them, or delete the log", at.Name, err)
+		err = reason.New(reason.Corrupt, "%s: its files are missing: %w; run tidemark verify", at.Name, err)
 	} else if errors.Is(err, wal.ErrCorrupt) {
 		err = fmt.Errorf("%w; run tidemark verify", err)
 	}
@@ -110,16 +113,21 @@ func (d *Dir) ReadLog(dir string) (*wal.Log, error) {
 func (d *Dir) HasRecords(id uint64) bool {
 	partitions, _ := d.List(d.LogDir(id)) // CreatePartition looks again, and reports errors
 	for _, name := range partitions {
-		if log, err := d.ReadLog(filepath.Join(d.LogDir(id), name, walDir)); err == nil {
-			last := log.LastLSN()
-			if log.Close(); last > 0 {
-				return true
-			}
-		} else if errors.Is(err, wal.ErrKey) {
+		if d.HasEntries(filepath.Join(d.LogDir(id), name, walDir)) {
 			return true
 		}
 	}
 	return false
+}
+
+// HasEntries is HasRecords for one write-ahead log.
+func (d *Dir) HasEntries(dir string) bool {
+	log, err := d.ReadLog(dir)
+	if err != nil {
+		return errors.Is(err, wal.ErrKey)
+	}
+	defer log.Close()
+	return log.LastLSN() > 0
 }
 
 // GroupOptions describe the files of a raft group.
@@ -174,7 +182,7 @@ func (d *Dir) orInUse(err error) error {
 }
 
 func UnknownRecords(dir string) error {
-	return reason.New(reason.Corrupt, "%s is not in the meta log, which may be an older copy: restore the meta log, or move that directory away", dir)
+	return reason.New(reason.Corrupt, "%s is not in the meta log, which may be an older copy; run tidemark verify", dir)
 }
 
 func SetOwner(log *wal.Log, owner string) error {

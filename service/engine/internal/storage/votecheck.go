@@ -58,7 +58,7 @@ func (p Location) VotesFlaw(d *Dir, partitions int) *FilelessFlaw {
 	case err != nil:
 	case f.sound == 1 && len(places) > 0 && place == slices.Min(places):
 		return oneDamagedCopy(f.path())
-	case f.sound == 0 && partitions > MostMadeAtOnce && d.lacksFiles(p):
+	case f.sound == 0 && partitions > MostMadeAtOnce && d.LacksFiles(p):
 		return &FilelessFlaw{
 			StopsPartition: true,
 			Problem: fmt.Sprintf("%s has no files in %s, and %s, for the votes of empty partitions, is missing or damaged",

@@ -1,0 +1,61 @@
+package inspect
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
+)
+
+// This file has the advice for a single server, one step a line. No step may lead to an older copy of a part of the directory.
+// For a member, forMember replaces it.
+
+var (
+	wayBack = strings.ReplaceAll(storage.RestoreAdvice, ". Never", ".\nNever") + "."
+
+	restoreAdvice = "Stop the server. If a disk is not mounted, or files were moved by mistake, undo that, and verify again. Otherwise:\n" + wayBack
+
+	// The problem names the directory to repair.
+	sectorAdvice = "Check the disk and the kernel's log, and verify again. If the error stays, stop the server, and run the walctl repair above.\n" +
+		"It replaces the file if the sector hides no record. Do not add -accept-loss. If the error still stays:\n" + wayBack
+)
+
+func repairAdvice(dir string) string {
+	return fmt.Sprintf("Stop the server, and run: walctl repair %q\n"+
+		"That undoes a flipped bit. Do not add -accept-loss: it drops all later records too. If the damage stays:\n%s", dir, wayBack)
+}
+
+func rebuildAdvice(list *storage.Fileless) string {
+	return fmt.Sprintf("%s\nOnly if you know that no partition of this log without files has ever had a record, run instead: %s",
+		restoreAdvice, list.RebuildCommand())
+}
+
+// withoutJournalAdvice returns the explicit way to a start without the journal. Its remains must make room for a new one.
+func (d *directory) withoutJournalAdvice() string {
+	command := fmt.Sprintf("walctl drop %q", d.Path)
+	names, _ := d.List(d.JournalDir()) // the problem has that error
+	if slices.ContainsFunc(names, func(name string) bool { return name == segment.FrontName || filepath.Ext(name) == segment.Ext }) {
+		aside := d.JournalDir() + ".old"
+		for exists(aside) {
+			aside += ".old"
+		}
+		command = fmt.Sprintf("mv %q %q && %s", d.JournalDir(), aside, command)
+	}
+	return "Or go on without the journal. Only the logs that this report names as not closed may lose records. New records\n" +
+		"reuse their offsets, and transactions may be torn. As the server's user, run this, and verify again: " + command
+}
+
+// unknownAdvice is for the files of a log or a partition that the meta log lacks.
+func unknownAdvice(logID uint64, dir string) string {
+	return fmt.Sprintf("%s\nOr give up those files, and all else that a newer meta log had. First save each of their partitions with "+
+		"tidemark dump --log '#%d'.\nThen move %q out of the data directory, and verify again.", restoreAdvice, logID, dir)
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
