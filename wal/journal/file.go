@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -238,6 +239,7 @@ func (f *file) fail(err error) error {
 	f.failed = &vfs.WriteBackError{Err: err}
 	if f.isLive() {
 		f.dir.journal.keep(f.target, err)
+		f.dir.noteFailure(cmp.Or(f.dir.journal.whyKept(f.target), err))
 	}
 	return f.failed
 }
@@ -313,15 +315,26 @@ func (f *file) syncFile() error {
 func (f *file) checkpoint() error {
 	f.io.Lock()
 	defer f.io.Unlock()
+	worked := f.failed == nil
 	err := f.flush()
 	if f.isLive() || f.unsynced {
 		err = f.syncFile()
+	}
+	if worked && f.failed != nil {
+		f.reportFailure()
 	}
 	if err == nil || f.failed != nil { // the journal keeps the records of a file that has failed
 		return nil
 	}
 	f.dir.journal.noteDirty(f)
 	return err
+}
+
+// reportFailure is for a failed checkpoint. If the file has records, fail has reported it already. Requires io.
+func (f *file) reportFailure() {
+	if isFirst := f.dir.noteFailure(f.failed); isFirst {
+		f.dir.journal.options.Logger.Error("journal: a segment cannot be written", "err", f.failed)
+	}
 }
 
 // cancel makes sure that no replay writes to the file, which has been synced since its last record.

@@ -105,6 +105,8 @@ type Journal struct {
 		dirs  map[string]*directory // those of the open logs, by their real paths
 		locks int                   // of dirs, those that keep their lock
 
+		failedLogs map[string]error // by the paths of some of dirs: see LogErr
+
 		dirSyncs map[string]*dirSync // by directory, while there are calls
 
 		syncing int        // syncs of segments that run now
@@ -153,6 +155,7 @@ func open(root string, o Options) (j *Journal, err error) {
 		return nil, err
 	}
 	j.mu.kept = newKept(j.root)
+	j.mu.failedLogs = map[string]error{}
 	if !o.MustExist && !o.AcceptLoss {
 		if err := checkNew(o.FS, j.root); err != nil {
 			return nil, err

@@ -153,6 +153,7 @@ func (d *directory) unregister(kept bool) {
 	j := d.journal
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	delete(j.mu.failedLogs, d.path)
 	if delete(j.mu.dirs, d.realPath); kept {
 		j.mu.locks--
 	}
