@@ -185,6 +185,8 @@ func (e *Engine) InitProducer(name string) (entry.Producer, error) {
 	for err == producers.ErrNoRoom {
 		if err = e.makeRoomForName(name); err == nil {
 			c, err = e.mode.Decide(catalog.NextEpoch(name))
+		} else if reason.Of(err) == reason.TooLarge {
+			e.meta.RefusedNames.Note()
 		}
 	}
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/auth"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/share"
 )
 
 func (a api) GetStatus(ctx context.Context, _ *pb.GetStatusRequest) (*pb.Status, error) {
@@ -35,7 +36,10 @@ func (a api) status(ctx context.Context) *pb.Status {
 	warnings = append(warnings, a.crowding()...)
 	warnings = append(warnings, a.laggards(status)...)
 	for _, err := range warnings {
-		if err != nil {
+		switch {
+		case share.IsNotice(err):
+			status.Notices = append(status.Notices, errorText(err))
+		case err != nil:
 			status.Warnings = append(status.Warnings, errorText(err))
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tidemark/tidemark/service/internal/share"
 )
 
 // Beyond Limits.Connections, the HTTP port takes spare connections. They serve probes, the metrics
@@ -28,7 +30,8 @@ type slots struct {
 	limit  int
 	logger *slog.Logger
 
-	refused atomic.Int64 // connections
+	refused  atomic.Int64 // connections
+	refusals share.Refusals
 
 	mu struct {
 		sync.Mutex
@@ -201,6 +204,7 @@ func (c *socket) noteMonitoring() {
 func (c *socket) noteRefusal() {
 	if !c.refused.Swap(true) {
 		c.slots.refused.Add(1)
+		c.slots.refusals.Note()
 	}
 }
 

@@ -136,6 +136,8 @@ type Server struct {
 	requests budget.Budget
 	answers  budget.Budget
 
+	refusedCalls share.Refusals
+
 	appendRate, readRate *budget.Rate // set by New; nil: no limit
 
 	// A batch may take far more than a read has booked. This bounds the reads that may meet one.
@@ -301,6 +303,7 @@ func (s *Server) serveWeb(ctx context.Context, listener net.Listener) error {
 				c.check()
 			}
 			s.closeIdle()
+			s.crowding() // so that the refusals of two peaks do not add up
 			if s.watches.Load() > 0 {
 				s.checkDisk()
 			}

@@ -2,7 +2,6 @@ package server
 
 import (
 	"container/list"
-	"fmt"
 	"slices"
 
 	"github.com/tidemark/tidemark/service/auth"
@@ -37,6 +36,7 @@ func (s *Server) takeCall(tenant string, spare int) error {
 	}
 	if !fits {
 		s.admitted.Add(-1)
+		s.refusedCalls.Note()
 		return budget.Overloaded("the server has %d calls, which is its limit", limit)
 	}
 	return nil
@@ -117,38 +117,31 @@ func (s *slots) unlist(c *socket) {
 	}
 }
 
-// crowding returns a warning for each pool that tenants use to 80 % or more: connections, calls and memory.
-func (s *Server) crowding() (warnings []error) {
+// crowding judges the pools that tenants hold only while they are connected: connections, calls and memory. A pool with room has nil.
+func (s *Server) crowding() []error {
 	if !s.hasTenants() {
 		return nil
 	}
-	warn := func(what string, total, limit int, held share.Ledger) {
-		if share.Crowded(total, limit) {
-			warnings = append(warnings, fmt.Errorf("the server has %d of %d %s%s; stop the clients, revoke their credentials, or raise --max-%[3]s",
-				total, limit, what, held.Largest()))
-		}
-	}
-	var connections share.Ledger
+	const format = "the server has %d of %d %s%s; stop the clients, revoke their credentials, or raise --max-%[3]s"
+	var byTenant share.Ledger
 	s.slots.mu.Lock()
 	for tenant, sockets := range s.slots.mu.byTenant {
-		connections.Add(tenant, sockets.Len())
+		byTenant.Add(tenant, sockets.Len())
 	}
-	warn("connections", s.slots.mu.taken, s.slots.limit, connections)
+	taken, limit := s.slots.mu.taken, s.slots.limit
 	s.slots.mu.Unlock()
+	connections := s.slots.refusals.Judge(taken, limit, format, taken, limit, "connections", byTenant.Largest())
 
 	s.mu.Lock()
-	warn("calls", int(s.admitted.Load()), s.config.Limits.Calls, s.mu.callers)
+	taken, limit = int(s.admitted.Load()), s.config.Limits.Calls
+	calls := s.refusedCalls.Judge(taken, limit, format, taken, limit, "calls", s.mu.callers.Largest())
 	s.mu.Unlock()
 
-	return slices.Concat(warnings, crowdedBudget(&s.requests, "--request-budget"), crowdedBudget(&s.answers, "--answer-budget"))
+	return []error{connections, calls, judgeBudget(&s.requests, "--request-budget"), judgeBudget(&s.answers, "--answer-budget")}
 }
 
-// crowdedBudget returns one warning or none.
-func crowdedBudget(b *budget.Budget, flag string) []error {
+func judgeBudget(b *budget.Budget, flag string) error {
 	total, held := b.Crowd()
-	if total == 0 {
-		return nil
-	}
-	return []error{fmt.Errorf("%s take %d %% of their memory%s; stop the clients, lower --stall-timeout, or raise %s",
-		b.Name, 100*total/b.Limit, held.Largest(), flag)}
+	return b.Refusals.Judge(int(total), int(b.Limit), "%s take %d %% of their memory%s; stop the clients, lower --stall-timeout, or raise %s",
+		b.Name, 100*total/b.Limit, held.Largest(), flag)
 }

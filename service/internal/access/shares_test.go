@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -35,10 +36,16 @@ func (s *site) overKafka(name string) *kgo.Client {
 	return client
 }
 
-func (s *site) warnings() string {
+func (s *site) status() *pb.Status {
 	ops, status := s.withToken("ops"), new(pb.Status)
 	require.NoError(s.t, ops.grpc.Invoke(ops.ctx, rpc.AdminServiceGetStatusProcedure, new(pb.GetStatusRequest), status))
-	return fmt.Sprint(status.Warnings)
+	return status
+}
+
+// warnings includes the notices, since a pool gets one first.
+func (s *site) warnings() string {
+	status := s.status()
+	return fmt.Sprint(status.Warnings, status.Notices)
 }
 
 // aimedAt returns the id with which ann reaches the stored id of a producer of bob.
@@ -139,4 +146,34 @@ func TestLogsAndGroupsCountForTheirCaller(t *testing.T) {
 	commit := &pb.CommitOffsetsRequest{Group: "g", Offsets: []*pb.GroupOffset{{Log: "a"}}}
 	require.NoError(t, a.grpc.Invoke(a.ctx, rpc.AdminServiceCommitOffsetsProcedure, commit, new(pb.CommitOffsetsResponse)))
 	require.Equal(t, "user:ann", s.Engine.Group("g").Principal)
+}
+
+func TestAFullPoolIsANoticeUntilItHasRefusedClientsBeyondAPeak(t *testing.T) {
+	t.Parallel()
+	s := start(t, allowAll, func(o *servertest.Options) {
+		o.Server.Limits.Calls, o.Server.Limits.Connections, o.Engine.PartitionLimit = 16, 10, 10
+	})
+	a := ann(s)
+	create := func(log string) error {
+		return a.grpc.Invoke(a.ctx, rpc.AdminServiceCreateLogProcedure, &pb.CreateLogRequest{Log: log, Config: &pb.LogConfig{Partitions: 8}}, new(pb.LogInfo))
+	}
+	require.NoError(t, create("a"))
+	for i := range uint32(8) {
+		require.Equal(t, "appended", ann(s).produce(1, 0, i))
+	}
+	for range 13 {
+		a.openAppends()
+	}
+	status := s.status()
+	require.Empty(t, status.Warnings)
+	require.Regexp(t, "9 of 10 partitions.*of 10 connections.*of 16 calls", fmt.Sprint(status.Notices))
+
+	require.Error(t, create("b"))
+	require.Equal(t, "OVERLOADED", ann(s).produce(2, 0, 0), "a connection")
+	for range 3 {
+		a.openAppends()
+	}
+	require.Equal(t, "OVERLOADED", a.produce(2, 0, 0), "a call")
+	all := regexp.MustCompile("refused: the logs have 9 of 10 partitions.*refused.*connections.*refused.*calls")
+	require.Eventually(t, func() bool { return all.MatchString(fmt.Sprint(s.status().Warnings)) }, patience, 250*time.Millisecond)
 }

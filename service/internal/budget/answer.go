@@ -48,7 +48,7 @@ func (b *Booking) Fill(ctx context.Context, read func(*Room)) error {
 	if b.tryReserve(buffers, TwoThirds) {
 		room.use(read, buffers)
 	} else if b.Size() > 0 {
-		return b.Budget.Exhausted()
+		return b.Budget.noRoom() // no refusal, since the client gets the first part
 	} else {
 		room.glance(read)
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/internal/share"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -46,6 +47,8 @@ type Budget struct {
 	Limit    int64
 	Patience time.Duration // the longest wait
 
+	Refusals share.Refusals
+
 	glancing sync.Mutex // see Booking.Fill
 
 	mu struct {
@@ -54,8 +57,6 @@ type Budget struct {
 		held    map[Caller]int64     // never 0
 		waiting map[Caller][]*waiter // oldest first, and never empty
 		loans   loans
-
-		crowdedAt time.Time // zero while the budget is not crowded
 	}
 }
 
@@ -74,8 +75,13 @@ func (b *Budget) Used() int64 {
 	return b.mu.used
 }
 
-// Exhausted returns the error for a call that finds no room.
+// Exhausted notes that a call is refused for lack of room, and returns its error.
 func (b *Budget) Exhausted() error {
+	b.Refusals.Note()
+	return b.noRoom()
+}
+
+func (b *Budget) noRoom() error {
 	return Overloaded("this caller's share of the server's memory for %s is used up", b.Name)
 }
 
@@ -212,7 +218,6 @@ func (b *Booking) add(size int64) {
 	}
 	b.size.Add(size)
 	mu.used += size
-	b.Budget.noteCrowd()
 	if mu.held[b.Caller] += size; mu.held[b.Caller] == 0 {
 		delete(mu.held, b.Caller)
 	}

@@ -11,29 +11,25 @@ import (
 	"github.com/tidemark/tidemark/service/internal/share"
 )
 
-func TestOnlyALastingCrowdIsReported(t *testing.T) {
+func TestABudgetKnowsItsCrowdAndItsRefusals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &budget.Budget{Limit: 100}
-		crowdAfter := func(d time.Duration) share.Ledger {
-			time.Sleep(d)
-			_, held := b.Crowd()
-			return held
+		isNoticeLater := func() bool {
+			time.Sleep(2 * share.LongestPeak)
+			return share.IsNotice(b.Refusals.Judge(int(b.Used()), 100, "crowded"))
 		}
 		ann := budget.Booking{Budget: b, Caller: "ann"}
 		bob := budget.Booking{Budget: b, Caller: "bob"}
 		ann.Add(79)
-		require.Empty(t, crowdAfter(time.Hour))
-		for range 3 {
-			bob.Add(1)
-			require.Empty(t, crowdAfter(900*time.Millisecond), "peaks do not add up")
-			bob.Release()
-		}
+		bob.Add(2)
+		total, held := b.Crowd()
+		require.EqualValues(t, 81, total)
+		require.Equal(t, share.Ledger{"ann": 79, "bob": 2}, held)
 
-		bob.Add(1)
-		time.Sleep(900 * time.Millisecond)
-		bob.Add(1)
-		require.Equal(t, share.Ledger{"ann": 79, "bob": 2}, crowdAfter(200*time.Millisecond))
-		ann.Release()
-		require.Empty(t, crowdAfter(0))
+		bob.Add(10)
+		require.Error(t, ann.Fill(t.Context(), func(*budget.Room) {}))
+		require.True(t, isNoticeLater(), "a shorter answer is no refusal")
+		require.Error(t, bob.Grow(50, budget.Half))
+		require.False(t, isNoticeLater())
 	})
 }

@@ -99,6 +99,7 @@ type Coordinator struct {
 	groups  map[string]*group // only those with members, pending members or a write in flight
 	size    int               // the sum of their sizes
 	held    ledgers
+	refused refusals
 	emptied emptied
 	warned  time.Time // of the last line about a limit
 	leads   bool      // the groups are loaded

@@ -2,7 +2,7 @@ package group
 
 import (
 	"cmp"
-	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -30,8 +30,10 @@ func (g *group) admit(principal string, members, bytes int) (refusal *kerr.Error
 		refusal, what, limit = kerr.GroupMaxSizeReached, "bytes of a group", c.limits.groupBytes
 	case !share.Fits(principal, held, c.size+bytes, c.limits.totalBytes):
 		refusal, what, limit = kerr.CoordinatorNotAvailable, "bytes of all groups", c.limits.totalBytes
+		c.refused.bytes.Note()
 	case g.size == 0 && !share.Fits(principal, c.held.groups[principal]+1, len(c.groups), c.limits.groups):
 		refusal, what, limit = kerr.CoordinatorNotAvailable, "groups with members", c.limits.groups
+		c.refused.groups.Note()
 	default:
 		g.book(principal, g.size)
 		return nil
@@ -57,9 +59,9 @@ func (g *group) book(principal string, size int) {
 	g.principal, g.size = principal, size
 }
 
-// Warnings returns an error for each limit of the members that is used to 80 % or more. A server that
+// Warnings returns an error for each limit of the members that is used to 80 % or more: see [share.Refusals]. A server that
 // does not coordinate counts the saved members.
-func (c *Coordinator) Warnings() (warnings []error) {
+func (c *Coordinator) Warnings() []error {
 	const advice = "and new members are refused at that limit; stop the consumers, or run: tidemark groups delete --force NAME"
 	var held ledgers
 	size, groups := 0, 0
@@ -84,14 +86,18 @@ func (c *Coordinator) Warnings() (warnings []error) {
 			count(saved.Principal, bytes)
 		}
 	}
-	if limit := c.limits.totalBytes; share.Crowded(size, limit) {
-		warnings = append(warnings, fmt.Errorf("the members of the consumer groups take %d %% of their %d MiB%s, %s", 100*size/limit, limit>>20, held.bytes.Largest(), advice))
+	limit := c.limits.totalBytes
+	verdicts := []error{
+		c.refused.bytes.Judge(size, limit, "the members of the consumer groups take %d %% of their %d MiB%s, %s",
+			100*size/limit, limit>>20, held.bytes.Largest(), advice),
+		c.refused.groups.Judge(groups, c.limits.groups, "the server has %d of %d consumer groups with members%s, %s",
+			groups, c.limits.groups, held.groups.Largest(), advice),
 	}
-	if share.Crowded(groups, c.limits.groups) {
-		warnings = append(warnings, fmt.Errorf("the server has %d of %d consumer groups with members%s, %s", groups, c.limits.groups, held.groups.Largest(), advice))
-	}
-	return warnings
+	return slices.DeleteFunc(verdicts, func(err error) bool { return err == nil })
 }
+
+// refusals has those at the two limits of all groups together.
+type refusals struct{ bytes, groups share.Refusals }
 
 // ledgers has the bytes of each principal's members, and the number of its groups with members.
 type ledgers struct{ bytes, groups share.Ledger }

@@ -3,11 +3,13 @@ package group
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/share"
 )
 
 func (r *rig) consumerOf(principal, group string) *consumer {
@@ -29,6 +31,9 @@ func TestMembersOfOnePrincipalLeaveRoomForAnother(t *testing.T) {
 			r.restart()
 			r.has(kerr.CoordinatorNotAvailable, r.consumerOf("ann", "more").send().answer().ErrorCode)
 			require.ErrorContains(t, r.Warnings()[0], "ann has 100 %")
+			require.True(t, share.IsNotice(r.Warnings()[0]))
+			r.pass(share.LongestPeak + time.Millisecond)
+			require.ErrorContains(t, r.Warnings()[0], "clients were refused")
 			r.settle(r.consumerOf("bob", "b"))
 
 			for _, name := range []string{"a0", "a1", "a2"} {

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/transactors"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/share"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -32,6 +33,8 @@ const NoRaft uint64 = math.MaxUint64
 //
 // A single server orders its changes by locks. Its commands have no nonce, always take effect, and leave the version at 0.
 type State struct {
+	RefusedNames share.Refusals // of producers. Only the engine knows whether it could free a name
+
 	mu       sync.Mutex // guards the fields below, except where subjects says otherwise
 	subjects *subjects
 	applied  uint64 // the LSN of the last entry

@@ -4,11 +4,15 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/transactors"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/share"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -44,4 +48,31 @@ func TestSettingsHaveAReserve(t *testing.T) {
 	require.Equal(t, 1042, l.createAll("ann", config, logs.DefaultPartitionLimit))
 	require.ErrorContains(t, l.Usage().Warnings()[0], "settings of the logs take 99 % of their 32 MiB (ann")
 	require.Equal(t, 104, l.createAll("bob", config, logs.DefaultPartitionLimit))
+}
+
+// Flink's default sink takes a new id for each checkpoint, and never uses the old ones again.
+func TestIdleTransactionalIDsCrowdNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, n := newMetaLog(t), 0
+		addIDs := func(count int) (err error) {
+			for ; count > 0 && err == nil; count-- {
+				n++
+				d := l.Transactors().Draft(time.Now(), RandomID)
+				_, err = d.Init(transactors.Start{Producer: transactors.Producer{Name: fmt.Sprintf("%01000d", n)}, Timeout: time.Minute})
+				for _, change := range d.TakeCommands() {
+					l.Transactors().Apply(change, nil)
+				}
+			}
+			time.Sleep(2 * share.LongestPeak)
+			return err
+		}
+		require.NoError(t, addIDs(5000))
+		require.True(t, share.IsNotice(l.Usage().Warnings()[0]))
+		time.Sleep(time.Hour)
+		require.NoError(t, addIDs(1000), "some replace idle ones")
+		require.Empty(t, l.Usage().Warnings())
+
+		require.Error(t, addIDs(5000))
+		require.ErrorContains(t, l.Usage().Warnings()[0], "clients were refused: the transactional ids")
+	})
 }

@@ -65,6 +65,7 @@ func (d *Draft) outcome(c *Change, findLog FindLog) (*pb.GroupState, error) {
 	limit, weight := limitFor(old, next)
 	growsPastLimit := size > max(d.size, limit)
 	if growsPastLimit && !share.InReserve(next.Principal, weight*d.heldWith(old, next), size, maxActiveBytes) {
+		d.base.Refusals.Note()
 		return nil, tooLarge(c.Group, size, limit)
 	}
 	return next, nil

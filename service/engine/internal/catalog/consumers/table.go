@@ -19,6 +19,8 @@ import (
 // A group exists exactly while it has offsets or members. Its offsets are sorted by log and partition.
 // Its state is replaced, never changed, so a reader may keep it.
 type Table struct {
+	Refusals share.Refusals
+
 	mu struct {
 		sync.RWMutex
 		byName      map[string]*pb.GroupState

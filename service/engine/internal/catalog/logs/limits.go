@@ -33,6 +33,7 @@ func (t *Table) check(c *pb.LogCommand, limit uint64) error {
 	held := t.heldWith(c, t.partitions.byPrincipal, partitionsOf)
 	fits := added <= limit && share.Fits(c.Principal, held, int(total), int(limit))
 	if added > 0 && !fits {
+		t.RefusedPartitions.Note()
 		return reason.New(reason.TooLarge, "log %s: the server would have %d partitions, and its limit is %d; %s",
 			c.Log, total, limit, PartitionsAdvice).WithExpected(limit, total)
 	}
@@ -43,6 +44,7 @@ func (t *Table) check(c *pb.LogCommand, limit uint64) error {
 func (t *Table) CheckSize(c *pb.LogCommand) error {
 	growth := sizeOf(c) - sizeOf(t.Find(c.Log))
 	if growth > 0 && !share.Fits(c.Principal, t.heldWith(c, t.size.byPrincipal, sizeOf), t.size.total+growth, MaxBytes) {
+		t.RefusedSize.Note()
 		return reason.New(reason.TooLarge, "log %s: the settings of all logs would take more than %d MiB; %s",
 			c.Log, MaxBytes>>20, SizeAdvice)
 	}

@@ -26,6 +26,8 @@ type Table struct {
 
 	partitions tally
 	size       tally // bytes: see sizeOf
+
+	RefusedPartitions, RefusedSize *share.Refusals
 }
 
 // A tally counts something that all logs share.
@@ -40,7 +42,9 @@ func (t *tally) add(principal string, n int) {
 }
 
 // NewTable returns a table without logs.
-func NewTable() *Table { return &Table{byName: map[string]*pb.LogCommand{}, nextID: 1} }
+func NewTable() *Table {
+	return &Table{byName: map[string]*pb.LogCommand{}, nextID: 1, RefusedPartitions: new(share.Refusals), RefusedSize: new(share.Refusals)}
+}
 
 // Find returns the log with that name, or nil.
 func (t *Table) Find(name string) *pb.LogCommand { return t.byName[name] }

@@ -66,13 +66,19 @@ func sizeOf(t *pb.Transactor) int {
 	return size
 }
 
-// checkRoom returns an error unless next may replace old, within a limit.
-func (d *Draft) checkRoom(old, next *pb.Transactor, limit int) error {
+// hasRoom reports whether next may replace old, within a limit.
+func (d *Draft) hasRoom(old, next *pb.Transactor, limit int) bool {
 	growth := sizeOf(next) - sizeOf(old)
-	size := d.size + growth
-	if growth <= 0 || share.Fits(next.Principal, d.heldBy(next.Principal)+growth, size, limit) {
+	return growth <= 0 || share.Fits(next.Principal, d.heldBy(next.Principal)+growth, d.size+growth, limit)
+}
+
+// checkRoom refuses the caller unless there is room.
+func (d *Draft) checkRoom(old, next *pb.Transactor, limit int) error {
+	if d.hasRoom(old, next, limit) {
 		return nil
 	}
+	d.base.Refusals.Note()
+	size := d.size + sizeOf(next) - sizeOf(old)
 	return reason.New(reason.TooLarge, "transactional id %q: the ids and their transactions would take %d bytes, and their limit is %d; %s",
 		next.Name, size, limit, Advice).WithExpected(uint64(limit), uint64(size))
 }
@@ -101,7 +107,23 @@ func (d *Draft) evictFor(newcomer string) {
 
 func (d *Draft) isIdle(name string, atLeast time.Duration) bool {
 	t := d.find(name)
-	return t != nil && !IsUnfinished(t) && d.now.Sub(time.UnixMilli(t.UsedMs)) >= atLeast
+	return t != nil && isIdleAt(t, d.now, atLeast)
+}
+
+func isIdleAt(t *pb.Transactor, now time.Time, atLeast time.Duration) bool {
+	return !IsUnfinished(t) && now.Sub(time.UnixMilli(t.UsedMs)) >= atLeast
+}
+
+// BusyBytes returns the size of the ids that a new one cannot replace now.
+func (t *Table) BusyBytes(now time.Time) (size int) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	for _, id := range t.mu.byName {
+		if !isIdleAt(id, now, minIdle) {
+			size += sizeOf(id)
+		}
+	}
+	return size
 }
 
 // Expire forgets those of the ids that have not been used for [Life].

@@ -66,7 +66,7 @@ func (d *Draft) Init(s Start) (Producer, error) {
 }
 
 func (d *Draft) create(t *pb.Transactor) (Producer, error) {
-	if d.checkRoom(nil, t, MaxBytes) != nil {
+	if !d.hasRoom(nil, t, MaxBytes) {
 		d.evictFor(t.Principal)
 	}
 	if err := d.checkRoom(nil, t, MaxBytes); err != nil {

@@ -17,6 +17,8 @@ const era = 1 << 40
 // A Table has all transactors. Reads are safe at any time, but only one caller at a time may apply commands.
 // A transactor is replaced, never changed, so a reader may keep it.
 type Table struct {
+	Refusals share.Refusals
+
 	used     chan struct{} // is closed with the first transactor
 	noteUsed func()
 
