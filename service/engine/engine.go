@@ -250,6 +250,7 @@ func repeat(ctx context.Context, every time.Duration, work func(context.Context)
 // Maintain applies retention to all logs, and writes the checkpoints that are due. It also ends the
 // transactions that have exceeded their timeouts. The engine calls it by itself: see Options.MaintainEvery.
 func (e *Engine) Maintain(ctx context.Context) error {
+	e.dir.Space.Recheck()
 	return errors.Join(e.mode.SnapshotIfDue(), e.tidying.tidy(e), transact.Maintain(ctx, e.transactions), e.logs.Maintain(ctx))
 }
 
@@ -274,8 +275,13 @@ func (e *Engine) Close() error {
 	return cmp.Or(e.mode.Close(), e.dir.Close())
 }
 
-// Full returns an error with the reason NoSpace if at most 1 MiB is left for appends.
+// Full returns an error with the reason NoSpace if at most 1 MiB is left for appends, or the disk is nearly out of
+// inodes. It also reports a write that a single server's disk has refused despite free bytes, as at a quota. That
+// error ends in the first call of [Engine.Maintain] that finds room.
 func (e *Engine) Full() error { return e.dir.Space.Full() }
 
 // Space returns the free bytes and the size of the disk. Both are 0 if they are unknown, as in memory.
 func (e *Engine) Space() (free, total int64) { return e.dir.Space.Size() }
+
+// Inodes returns the number of free inodes on the disk, and that of all. Both are 0 if the file system tells no such limit.
+func (e *Engine) Inodes() (free, total int64) { return e.dir.Space.Inodes() }

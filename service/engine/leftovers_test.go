@@ -118,6 +118,7 @@ func TestANewNameReplacesUnusedOnesAndFencesThem(t *testing.T) {
 		require.Len(t, r.Usage().Warnings(), 1)
 
 		r.named("one more")
+		require.False(t, r.isFailure())
 		require.Equal(t, producers.MaxNames-100+1, r.Usage().ProducerNames)
 		r.put(batchAt(1, 1), by(busy.ID, 0, 1))
 		r.put(batchAt(2, 1), by(last.ID, 0, 0))
@@ -134,6 +135,7 @@ func TestNamesThatAppendStayForSevenDays(t *testing.T) {
 		}
 		_, err := r.InitProducer("new")
 		require.Contains(t, requireReason(t, reason.TooLarge, err).Message, "tidemark producers delete")
+		require.True(t, r.isFailure())
 		time.Sleep(7 * 24 * time.Hour)
 		r.named("new")
 	})

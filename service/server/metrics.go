@@ -110,6 +110,10 @@ func (m *metrics) attach(s *Server) {
 	for i, c := range s.certificates() {
 		gauge(c.metric, "When "+c.what+" expires.", func() int64 { return s.certificates()[i].NotAfter.Unix() })
 	}
+	gauge("tidemark_disk_ok", "0 while appends lack room: bytes, inodes or a quota.", func() int64 { return boolToInt(s.config.Engine.Full() == nil) })
+	if _, total := s.config.Engine.Inodes(); total > 0 {
+		gauge("tidemark_disk_free_inodes", "Free inodes on the disk.", func() int64 { free, _ := s.config.Engine.Inodes(); return free })
+	}
 	if _, total := s.config.Engine.Space(); total > 0 {
 		gauge("tidemark_disk_free_bytes", "Free bytes on the disk, with the reserve.", func() int64 { free, _ := s.config.Engine.Space(); return free })
 		gauge("tidemark_disk_size_bytes", "Size of the disk.", func() int64 { _, size := s.config.Engine.Space(); return size })

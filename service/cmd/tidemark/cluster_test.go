@@ -118,6 +118,15 @@ func TestStatusSaysWhyAClusterStands(t *testing.T) {
 	}
 }
 
+func TestSlowMembersAreNoLostMajority(t *testing.T) {
+	status := &client.Status{LeaderId: "a", Members: []*client.Member{{Id: "a", Live: true}, {Id: "b", Slow: true, Promoted: true}, {Id: "c"}}}
+	want := []string{"b answers slowly: check its load, its disk and the network", "c does not answer"}
+	require.Equal(t, want, clusterProblems(status))
+	require.Regexp(t, `b .* SLOW .*\nc .* DOWN`, memberTable(status))
+	status.LeaderId = ""
+	require.Equal(t, append(want, "no coordinator, so logs, groups and members cannot change"), clusterProblems(status))
+}
+
 func TestBadFlagsOfAMemberAreRefused(t *testing.T) {
 	t.Chdir(t.TempDir())
 	tidemark("certs", "dev", ".", "--members=a,b").ok(t)

@@ -266,14 +266,14 @@ func isStranded(status *client.Status, name string) bool {
 	for _, m := range status.Members {
 		switch {
 		case m.Learner || m.Leaving:
-		case m.Live:
+		case isUp(m):
 			balance++
 		default:
 			balance--
 		}
 	}
 	m := findMember(status, name)
-	return m != nil && (balance <= 0 || status.LeaderId == "" && !m.Live)
+	return m != nil && (balance <= 0 || status.LeaderId == "" && !isUp(m))
 }
 
 type memberReplaceCommand struct {

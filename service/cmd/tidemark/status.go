@@ -15,6 +15,7 @@ func (*statusCommand) Help() string {
 	return "The exit code is 1 unless the health is good. In a cluster, that needs all members up and caught up, and a leader for each partition. Notices do not count.\n\n" +
 		"The health is also bad if a copy waits for room, or if a partition has fewer replicas than its factor and no move will change that. " +
 		"Notices name other differences from the factor, replicas on a drained member, changes that wait for other members, and racks whose loss would stop a log.\n\n" +
+		"A limit that is 80 % used is a notice. The health is bad only if clients were refused, and the peak lasts over 5 s.\n\n" +
 		"LEADS and REPLICAS count partitions. LAG counts the batches that other members have applied, and this one has not."
 }
 
@@ -81,11 +82,15 @@ func clusterProblems(status *client.Status) (problems []string) {
 	}
 	var voters, up int
 	for _, m := range status.Members {
-		if !m.Live && !m.Leaving {
+		switch {
+		case m.Live || m.Leaving:
+		case m.Slow:
+			problems = append(problems, m.Id+" answers slowly: check its load, its disk and the network")
+		default:
 			problems = append(problems, m.Id+" does not answer")
 		}
 		if !m.Learner && !m.Leaving {
-			if voters++; m.Live {
+			if voters++; isUp(m) {
 				up++
 			}
 		}
@@ -93,8 +98,8 @@ func clusterProblems(status *client.Status) (problems []string) {
 	if status.Leaderless > 0 {
 		problems = append(problems, "no leader for "+count(uint64(status.Leaderless), "partition"))
 	}
-	promotedIsDown := slices.ContainsFunc(status.Members, func(m *client.Member) bool { return m.Promoted && !m.Live })
-	stillVotes := slices.IndexFunc(status.Members, func(m *client.Member) bool { return (m.Leaving || m.Learner) && m.Live && m.WaitsFor != "" })
+	promotedIsDown := slices.ContainsFunc(status.Members, func(m *client.Member) bool { return m.Promoted && !isUp(m) })
+	stillVotes := slices.IndexFunc(status.Members, func(m *client.Member) bool { return (m.Leaving || m.Learner) && isUp(m) && m.WaitsFor != "" })
 	switch {
 	case 2*up <= voters && status.LeaderId != "" && stillVotes >= 0:
 		problems = append(problems, "the majority needs "+status.Members[stillVotes].Id+": keep it running, and start the voters that are down")
@@ -115,6 +120,9 @@ func clusterProblems(status *client.Status) (problems []string) {
 	return problems
 }
 
+// isUp reports whether a member counts for a majority.
+func isUp(m *client.Member) bool { return m.GetLive() || m.GetSlow() }
+
 func adviceOnLostVoters(status *client.Status) string {
 	const force = "\"tidemark promote NAME --force --dry-run\""
 	if status.Replication == "manual" {
@@ -127,7 +135,9 @@ func memberTable(status *client.Status) string {
 	rows := []string{"MEMBER\tROLE\tSTATE\tLEADS\tLAG\tADDRESS"}
 	for _, m := range status.Members {
 		state := fmt.Sprintf("up\t%d\t%d", m.Leads, m.LagEntries)
-		if !m.Live {
+		if m.Slow {
+			state = "SLOW\t-\t-"
+		} else if !m.Live {
 			state = "DOWN\t-\t-"
 		} else if m.Behind && status.LeaderId != "" {
 			state = strings.Replace(state, "up", "BEHIND", 1)

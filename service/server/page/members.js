@@ -22,6 +22,6 @@ function showMembers({members, member_id: self, leaderless}) {
     const role = m.leaving ? "leaving" : !m.settled ? "changing" : m.draining ? "draining" : m.learner ? "learner" : "voter";
     return element("tr", "",
       cell("", /^https?:\/\//.test(m.address) ? link(m.address, m.id) : m.id, element("span", "faint", m.id === self ? " (this page)" : "")),
-      cell("wide", m.address), cell("", role), cell("", number(m.leads)), m.live ? cell("", number(m.lag_entries)) : cell("bad", "no answer"));
+      cell("wide", m.address), cell("", role), cell("", number(m.leads)), m.live ? cell("", number(m.lag_entries)) : cell("bad", m.slow ? "slow" : "no answer"));
   }));
 }

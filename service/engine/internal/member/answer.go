@@ -41,7 +41,7 @@ func (m *Member) Answer(req *pb.PeerRequest, transact func(*pb.TransactionCall) 
 	case req.GetCopyRuns() != nil:
 		response.RunRecords, err = m.answerCopyRuns(req.GetCopyRuns())
 	case req.GetReport() != nil:
-		response.Report = m.Admin.OwnReport()
+		response.Report = m.Admin.Report()
 	case req.GetProbe() != nil:
 		response.Report = m.Prober.AnswerProbe(req.GetProbe())
 	case req.GetClaim() != nil:

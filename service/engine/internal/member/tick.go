@@ -47,6 +47,10 @@ func (m *Member) Tick() {
 		m.Fail(err) // a write that was put off has failed
 		return
 	}
+	if err := m.Dir.CheckpointFailure(); err != nil { // no free space brings a failed sync back
+		m.Fail(err)
+		return
+	}
 	shortage := m.groups.Shortage()
 	now, policy := m.Peers.Tick(cmp.Or(shortage, m.Loop.Stall()))
 	if now%retryTicks == 0 {

@@ -251,6 +251,26 @@ func (t *Table) live() []uint64 {
 	return ids
 }
 
+// Now returns the present tick.
+func (t *Table) Now() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.mu.ticks
+}
+
+// InContactSince returns the other members that have sent a packet after that tick, and that hear this member.
+// A packet that arrives right after the tick does not count: its sender may have stopped before.
+func (t *Table) InContactSince(tick int) (ids []uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, c := range t.mu.contacts {
+		if c.heardSince(tick+pingTicks) && !c.heard.Unheard {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
 // LivePeers is Live with the descriptions.
 func (t *Table) LivePeers() (all []*pb.Peer) {
 	for _, id := range t.Live() {

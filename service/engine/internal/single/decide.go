@@ -86,6 +86,7 @@ func (s *Server) commitLog(command *pb.Command, plan catalog.Plan) (*logset.Log,
 		defer delete(s.newIDs, c.LogId)
 	}
 	undo, err := s.addPartitions(c)
+	s.dir.Space.NoteFailure(err)
 	if err == nil {
 		_, _, err = s.set.Catalog.Plan(plan) // another log may have taken the room
 	}

@@ -119,7 +119,8 @@ func (p *local) appendFirst(f *partition.Proposal, first *firstAppend) {
 	}
 	if err != nil {
 		p.Logger.Warn("the first append has failed; the next one tries again", "error", err)
-		p.Abort(func(*partition.Proposal) error { return storage.Translate(p.Name, err) })
+		err = p.server.translateWrite(p.Name, err)
+		p.Abort(func(*partition.Proposal) error { return err })
 		return
 	}
 	p.SetPending(f, pending)

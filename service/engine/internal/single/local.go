@@ -1,6 +1,7 @@
 package single
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,6 +91,13 @@ func (p *local) Err() error                                     { return storage
 func (p *local) Describe(partition.Leadership) partition.Leader { return p.leader }
 func (p *local) KeepsLastEntry() bool                           { return true }
 
+// Stats also reports a failed checkpoint, which the write-ahead log learns only with its next write.
+func (p *local) Stats() partition.Stats {
+	s := p.Log.Stats()
+	s.Err = cmp.Or(s.Err, p.server.dir.CheckpointFailureOf(p.Location))
+	return s
+}
+
 func (p *local) Advise(err error) error {
 	if reason.Of(err) != reason.Corrupt {
 		return err
@@ -123,7 +131,7 @@ func (p *local) Write(f *partition.Proposal, e entry.Entry, lsn wal.LSN) (err er
 	if err != nil && p.drain() > 0 { // the cause may be an earlier proposal that has failed unnoticed
 		return partition.ErrMoved
 	}
-	return storage.Translate(p.Name, err)
+	return p.server.translateWrite(p.Name, err)
 }
 
 // appendAt leaves it to the log to copy the payload. Only the first entry needs a batch, which also sets the owner.
@@ -195,14 +203,14 @@ func (p *local) drain() (lost int) {
 	p.awaitFirst(context.Background())
 	errs := make(map[*partition.Proposal]error)
 	for _, f := range p.Proposals() {
-		errs[f] = f.Pending.Wait(context.Background())
+		errs[f] = p.server.translateWrite(p.Name, f.Pending.Wait(context.Background()))
 	}
 	p.Settle()
 	lost = p.Abort(func(f *partition.Proposal) error {
 		if errs[f] == nil {
 			panic("engine: an append has succeeded, and the log does not have it")
 		}
-		return storage.Translate(p.Name, errs[f])
+		return errs[f]
 	})
 	p.hasLost = p.hasLost || lost > 0
 	return lost

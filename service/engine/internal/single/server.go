@@ -143,7 +143,17 @@ func (s *Server) write(payloads ...[]byte) (wal.LSN, error) {
 		e.Append(batch.Extend(e.Size())[:0])
 	}
 	lsn, err := s.MetaLog.AppendBatch(&batch)
-	return lsn, storage.Translate(storage.MetaName, err)
+	return lsn, s.translateWrite(storage.MetaName, err)
+}
+
+// translateWrite is storage.Translate for the result of a write. The health learns of a lack of space from it.
+func (s *Server) translateWrite(where string, err error) error {
+	if err == nil {
+		return nil
+	}
+	err = storage.Translate(where, err)
+	s.dir.Space.NoteFailure(err)
+	return err
 }
 
 // Unlock first replaces the commands by a snapshot, if that is due. So the callers that have shared a
@@ -165,7 +175,7 @@ func (s *Server) Unlock() {
 }
 
 func (s *Server) Err() error {
-	err := cmp.Or(storage.Failure(storage.MetaName, s.MetaLog), s.dir.JournalFailure())
+	err := cmp.Or(storage.Failure(storage.MetaName, s.MetaLog), s.dir.JournalFailure(), s.dir.CheckpointFailure())
 	for _, p := range s.logs.Published() {
 		err = cmp.Or(err, p.Err())
 	}

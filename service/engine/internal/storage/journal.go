@@ -143,6 +143,35 @@ func (d *Dir) JournalFailure() error {
 	return Failure(JournalName, d.journal.Log())
 }
 
+// CheckpointFailure returns an error if the journal could not write or sync a segment of an open log. It passes
+// over the partitions that have lost their files, since a restart would not help those.
+func (d *Dir) CheckpointFailure() error {
+	if d.journal == nil {
+		return nil
+	}
+	for _, dir := range d.journal.FailedLogs() {
+		if err := d.journal.LogErr(dir); err != nil && !d.IsLoss(err) {
+			return failedCheckpoint(JournalName, err)
+		}
+	}
+	return nil
+}
+
+// CheckpointFailureOf is CheckpointFailure for one partition. It also reports lost files.
+func (d *Dir) CheckpointFailureOf(at Location) error {
+	if d.journal == nil {
+		return nil
+	}
+	if err := d.journal.LogErr(at.WALDir); err != nil {
+		return failedCheckpoint(at.Name, err)
+	}
+	return nil
+}
+
+func failedCheckpoint(where string, err error) error {
+	return reason.New(reason.Failed, "%s: a checkpoint has failed; check the disk, and restart the server: %w", where, err)
+}
+
 // JournalErr returns why the logs may have to sync one by one, or nil.
 func (d *Dir) JournalErr() error {
 	if d.journal == nil {

@@ -33,6 +33,8 @@ const (
 
 const diskIsFull = "the disk is full"
 
+const minRoom = 1 << 20 // bytes: with no more than that for appends, a disk counts as full
+
 // Space keeps a reserve: it refuses appends before the disk is full. The rest is for trims,
 // checkpoints, the meta log, and other programs. Its methods are safe for concurrent use.
 type Space struct {
@@ -45,6 +47,10 @@ type Space struct {
 	every    time.Duration                  // between two measurements
 	shortage string                         // says what is short
 	usable   atomic.Int64                   // its bytes that logs with ignore_reserve may take
+
+	countInodes func(dir string) (free, total int64, err error) // nil unless the disk is the operating system's
+	refused     atomic.Pointer[reason.Error]                    // see NoteFailure
+	trying      gate.Mutex                                      // is held while trialDir exists
 
 	mu struct {
 		sync.Mutex
@@ -60,7 +66,10 @@ type Load interface {
 }
 
 func newSpace(o Options, on *Disk) *Space {
-	s := &Space{options: o, disk: on, shortage: "only the reserve is left on the disk", every: measureWhenShort}
+	s := &Space{options: o, disk: on, shortage: "only the reserve is left on the disk", every: measureWhenShort, trying: gate.New()}
+	if o.Memory <= 0 && o.Disk == nil {
+		s.countInodes = diskInodes
+	}
 	if o.Memory > 0 {
 		s.shortage, s.every = "the logs have reached the memory limit", measureEvery
 		s.measure = func() (int64, error) { return o.Memory - s.Load.Bytes(), nil }
@@ -178,16 +187,29 @@ func (s *Space) RoomToCompact(where string, size int64) error {
 	return nil
 }
 
-// Full returns an error with the reason NoSpace if at most 1 MiB is left for appends.
-func (s *Space) Full() error {
+// Full returns an error with the reason NoSpace if the disk lacks bytes for appends, or has a [Space.HiddenShortage].
+func (s *Space) Full() error { return cmp.Or(s.lackOfBytes(), s.HiddenShortage()) }
+
+// HiddenShortage returns an error if the disk lacks inodes, or has refused a write that its free bytes would allow.
+func (s *Space) HiddenShortage() error {
+	if err := s.lackOfInodes(); err != nil {
+		return err
+	}
+	if refused := s.refused.Load(); refused != nil {
+		return refused
+	}
+	return nil
+}
+
+func (s *Space) lackOfBytes() error {
 	if measure := s.measure; measure != nil {
 		room, err := measure()
 		if usable := s.usable.Load(); err == nil && usable > 0 && room < -usable {
 			return reason.New(reason.NoSpace, diskIsFull)
-		} else if err == nil && room <= 1<<20 {
+		} else if err == nil && room <= minRoom {
 			return reason.New(reason.NoSpace, "%s", s.shortage)
 		}
-	} else if free, total := s.Size(); total > 0 && free <= 1<<20 {
+	} else if free, total := s.Size(); total > 0 && free <= minRoom {
 		return reason.New(reason.NoSpace, diskIsFull)
 	}
 	return nil

@@ -2336,6 +2336,7 @@ type Member struct {
 	Draining      bool                   `protobuf:"varint,17,opt,name=draining,proto3" json:"draining,omitempty"`                // it gives up the partitions of the logs with a replication factor, and gets no new ones
 	Replicas      uint32                 `protobuf:"varint,18,opt,name=replicas,proto3" json:"replicas,omitempty"`                // the partitions that it has, or is copying
 	WaitsFor      string                 `protobuf:"bytes,19,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"` // unless it is settled: one of the partitions or moves that it waits for
+	Slow          bool                   `protobuf:"varint,20,opt,name=slow,proto3" json:"slow,omitempty"`                        // it is in contact, but has not described itself in time. So live is false, but its vote counts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2494,6 +2495,13 @@ func (x *Member) GetWaitsFor() string {
 		return x.WaitsFor
 	}
 	return ""
+}
+
+func (x *Member) GetSlow() bool {
+	if x != nil {
+		return x.Slow
+	}
+	return false
 }
 
 type AddMemberRequest struct {
@@ -3463,7 +3471,7 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x05moves\x18\f \x01(\rR\x05moves\x12\x18\n" +
 	"\anotices\x18\r \x03(\tR\anotices\x12\x1f\n" +
 	"\vmeta_voters\x18\x0e \x01(\rR\n" +
-	"metaVoters\"\xe8\x03\n" +
+	"metaVoters\"\xfc\x03\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x18\n" +
@@ -3484,7 +3492,8 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x04rack\x18\x10 \x01(\tR\x04rack\x12\x1a\n" +
 	"\bdraining\x18\x11 \x01(\bR\bdraining\x12\x1a\n" +
 	"\breplicas\x18\x12 \x01(\rR\breplicas\x12\x1b\n" +
-	"\twaits_for\x18\x13 \x01(\tR\bwaitsForJ\x04\b\x04\x10\x05\"y\n" +
+	"\twaits_for\x18\x13 \x01(\tR\bwaitsFor\x12\x12\n" +
+	"\x04slow\x18\x14 \x01(\bR\x04slowJ\x04\b\x04\x10\x05\"y\n" +
 	"\x10AddMemberRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fpeer_address\x18\x02 \x01(\tR\vpeerAddress\x12\x18\n" +

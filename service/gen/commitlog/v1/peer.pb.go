@@ -140,6 +140,7 @@ type Hello struct {
 	Behind     bool                   `protobuf:"varint,11,opt,name=behind,proto3" json:"behind,omitempty"`                           // the sender has not caught up
 	Moved      []*Peer                `protobuf:"bytes,15,rep,name=moved,proto3" json:"moved,omitempty"`                              // the sender hears them, and its roster has other addresses for them
 	Room       *Room                  `protobuf:"bytes,16,opt,name=room,proto3" json:"room,omitempty"`                                // absent if the sender's version does not tell
+	Unheard    bool                   `protobuf:"varint,17,opt,name=unheard,proto3" json:"unheard,omitempty"`                         // the sender has had no packet from the receiver for a second
 	FreesNames bool                   `protobuf:"varint,20,opt,name=frees_names,json=freesNames,proto3" json:"frees_names,omitempty"` // the sender knows Command.free_names
 	// The sender's half of the bond, which stands for the heartbeats of all raft groups. It changes when
 	// the receiver can no longer rely on earlier heartbeats. 0: the sender wants a heartbeat in each group.
@@ -273,6 +274,13 @@ func (x *Hello) GetRoom() *Room {
 		return x.Room
 	}
 	return nil
+}
+
+func (x *Hello) GetUnheard() bool {
+	if x != nil {
+		return x.Unheard
+	}
+	return false
 }
 
 func (x *Hello) GetFreesNames() bool {
@@ -1785,7 +1793,7 @@ var File_commitlog_v1_peer_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x19commitlog/v1/backup.proto\x1a\x16commitlog/v1/log.proto\x1a\x18commitlog/v1/state.proto\"\x9b\x05\n" +
+	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x19commitlog/v1/backup.proto\x1a\x16commitlog/v1/log.proto\x1a\x18commitlog/v1/state.proto\"\xb5\x05\n" +
 	"\x05Hello\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12&\n" +
@@ -1802,7 +1810,8 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\aremoved\x18\t \x01(\bR\aremoved\x12\x16\n" +
 	"\x06behind\x18\v \x01(\bR\x06behind\x12(\n" +
 	"\x05moved\x18\x0f \x03(\v2\x12.commitlog.v1.PeerR\x05moved\x12&\n" +
-	"\x04room\x18\x10 \x01(\v2\x12.commitlog.v1.RoomR\x04room\x12\x1f\n" +
+	"\x04room\x18\x10 \x01(\v2\x12.commitlog.v1.RoomR\x04room\x12\x18\n" +
+	"\aunheard\x18\x11 \x01(\bR\aunheard\x12\x1f\n" +
 	"\vfrees_names\x18\x14 \x01(\bR\n" +
 	"freesNames\x12\x12\n" +
 	"\x04bond\x18\x15 \x01(\x06R\x04bond\x12'\n" +

@@ -20,6 +20,7 @@ import (
 type overview struct {
 	host       *replica.Host
 	reports    probe.Reports
+	inContact  []uint64 // the other members that have kept in contact during the wait for the reports
 	view       logs.View
 	roster     *pb.Roster
 	metaRoster *pb.Roster // with the roles in the meta log
@@ -30,8 +31,8 @@ type overview struct {
 	maxApplied    map[uint64]uint64 // by group: the highest index in any report
 }
 
-func newOverview(host *replica.Host, groups *hosted.Groups, reports probe.Reports) *overview {
-	o := &overview{host: host, reports: reports, partitionsLed: map[uint64]uint32{}, maxApplied: map[uint64]uint64{}}
+func newOverview(host *replica.Host, groups *hosted.Groups, reports probe.Reports, inContact []uint64) *overview {
+	o := &overview{host: host, reports: reports, inContact: inContact, partitionsLed: map[uint64]uint32{}, maxApplied: map[uint64]uint64{}}
 	o.roster, _ = host.Peers.Roster()
 	o.metaRoster = rosters.MetaRoster(o.roster)
 	o.groups, o.complete = groups.Survey()
@@ -69,6 +70,7 @@ func (o *overview) addMember(status *pb.Status, listed *pb.Peer) {
 		Draining:     listed.Draining && !rosters.IsEmptying(listed),
 		Promoted:     o.host.Options.Manual && o.roster.Promoted == p.Id,
 		Live:         report != nil,
+		Slow:         report == nil && slices.Contains(o.inContact, listed.Id),
 		Behind:       report.GetBehind(),
 		Version:      hello.GetVersion(),
 		Leads:        o.partitionsLed[p.Id],

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/member/repair"
 	"github.com/tidemark/tidemark/service/engine/internal/replica"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
 )
 
 const catchUpWait = 300 * time.Millisecond // for a check of the lag that is about to pass, before a report
@@ -35,8 +36,9 @@ func (r *Reporter) Describe(ctx context.Context, status *pb.Status) {
 	defer cancel()
 	placements := make(chan *pb.Status, 1)
 	go func() { placements <- r.Planner.Status(ctx) }() // a silent member must not use up its time
-	reports := r.Prober.StatusReports(ctx, r.OwnReport)
-	o := newOverview(r.Host, r.Groups, reports)
+	asked := r.Host.Peers.Now()
+	reports := r.Prober.StatusReports(ctx, r.ownReport)
+	o := newOverview(r.Host, r.Groups, reports, r.Host.Peers.InContactSince(asked))
 
 	status.Replication = "raft"
 	if r.Host.Options.Manual {
@@ -56,9 +58,18 @@ func (r *Reporter) Describe(ctx context.Context, status *pb.Status) {
 	status.Warnings = append(status.Warnings, o.takeoverWarnings()...)
 }
 
-// OwnReport returns this member's part of the status. If the member is behind, it waits briefly.
+// Report returns this member's part of another member's status. Its hellos tell only of a lack of bytes.
+func (r *Reporter) Report() *pb.Report {
+	report := r.ownReport()
+	if err := r.Host.Dir.Space.HiddenShortage(); err != nil {
+		report.Warnings = append(report.Warnings, fmt.Sprintf("on %s, %s", r.Host.Dir.Name, reason.InfoOf(err).Message))
+	}
+	return report
+}
+
+// ownReport returns this member's part of the status. If the member is behind, it waits briefly.
 // So the status is good right after a member has joined.
-func (r *Reporter) OwnReport() *pb.Report {
+func (r *Reporter) ownReport() *pb.Report {
 	ctx, cancel := context.WithTimeout(r.Host.Life, catchUpWait)
 	defer cancel()
 	err := r.Host.Await(ctx, func() bool { return !r.Host.Peers.Behind() })
