@@ -48,3 +48,23 @@ func TestJournalNamesAFailedLogThatHasNoRecordsInIt(t *testing.T) {
 		require.ErrorIs(t, r.LogErr(logDir(1)), syscall.EIO)
 	})
 }
+
+func TestSegmentThatCannotBeOpenedFailsItsLogUntilItCan(t *testing.T) {
+	for cause, isFailure := range map[error]bool{syscall.EROFS: true, syscall.EMFILE: false} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			r.options = Options{Sharing: Always, Descriptors: 1}
+			r.start()
+			defer r.stop()
+			for n := range 8 {
+				r.fill(n, "a", "b", "c")
+			}
+			r.disk.Fail(waltest.Fault{Sticky: true, Err: cause, Match: func(c waltest.Call) bool { return c.Op == waltest.Open && strings.Contains(c.Name, "logs") }})
+			require.ErrorIs(t, r.Checkpoint(), cause)
+			require.Equal(t, isFailure, len(r.FailedLogs()) > 0, cause)
+			r.disk.Fail(waltest.Fault{At: -1})
+			require.NoError(t, r.Checkpoint())
+			require.Empty(t, r.FailedLogs())
+		})
+	}
+}

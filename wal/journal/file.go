@@ -239,7 +239,7 @@ func (f *file) fail(err error) error {
 	f.failed = &vfs.WriteBackError{Err: err}
 	if f.isLive() {
 		f.dir.journal.keep(f.target, err)
-		f.dir.noteFailure(cmp.Or(f.dir.journal.whyKept(f.target), err))
+		f.dir.noteFailure(logFailure{err: cmp.Or(f.dir.journal.whyKept(f.target), err), lasts: true})
 	}
 	return f.failed
 }
@@ -320,21 +320,14 @@ func (f *file) checkpoint() error {
 	if f.isLive() || f.unsynced {
 		err = f.syncFile()
 	}
-	if worked && f.failed != nil {
-		f.reportFailure()
+	if worked {
+		f.noteCheckpoint(err)
 	}
 	if err == nil || f.failed != nil { // the journal keeps the records of a file that has failed
 		return nil
 	}
 	f.dir.journal.noteDirty(f)
 	return err
-}
-
-// reportFailure is for a failed checkpoint. If the file has records, fail has reported it already. Requires io.
-func (f *file) reportFailure() {
-	if isFirst := f.dir.noteFailure(f.failed); isFirst {
-		f.dir.journal.options.Logger.Error("journal: a segment cannot be written", "err", f.failed)
-	}
 }
 
 // cancel makes sure that no replay writes to the file, which has been synced since its last record.

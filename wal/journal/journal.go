@@ -105,7 +105,7 @@ type Journal struct {
 		dirs  map[string]*directory // those of the open logs, by their real paths
 		locks int                   // of dirs, those that keep their lock
 
-		failedLogs map[string]error // by the paths of some of dirs: see LogErr
+		failedLogs map[string]logFailure // by the paths of some of dirs: see LogErr
 
 		dirSyncs map[string]*dirSync // by directory, while there are calls
 
@@ -155,7 +155,7 @@ func open(root string, o Options) (j *Journal, err error) {
 		return nil, err
 	}
 	j.mu.kept = newKept(j.root)
-	j.mu.failedLogs = map[string]error{}
+	j.mu.failedLogs = map[string]logFailure{}
 	if !o.MustExist && !o.AcceptLoss {
 		if err := checkNew(o.FS, j.root); err != nil {
 			return nil, err
