@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 
 	"github.com/schollz/progressbar/v3"
 
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/outcome"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -273,7 +275,7 @@ func (*dumpCommand) Help() string {
 	return "It needs no server, changes nothing, and works beside a running server. " +
 		"It skips damaged records, lists them on stderr, and has the exit codes of verify. " +
 		"On a member of a cluster, stderr also names the last records if they may not be committed. " +
-		"It leaves out the transactions without a readable commit, and stderr says if there are any. " +
+		"It leaves out open and aborted transactions, and those whose marker may be damaged. Stderr says if there are any. " +
 		"\"tidemark append --records\" reads the output of --json.\n\n" +
 		"--log '#ID' reads the log in logs/ID, even if the meta log does not list it. " +
 		"Use --generation as a last resort, if no member has a better copy.\n\n" +
@@ -288,10 +290,7 @@ func (c *dumpCommand) Run(t *tool) error {
 		return c.dumpDiverged(t, codec)
 	}
 	show := c.printer(t)
-	known := outcomes{pass: func(visit visitor) error {
-		_, err := c.pass(t, codec, visit)
-		return err
-	}}
+	ledger := sync.OnceValues(func() (*outcome.Ledger, error) { return c.readLedger(t, codec) })
 	var leftOut uint64 // batches
 	report, err := c.pass(t, codec, func(start uint64, lsn wal.LSN, e entry.Entry) error {
 		if e.Base < c.From && e.Next() <= c.From {
@@ -300,11 +299,11 @@ func (c *dumpCommand) Run(t *tool) error {
 		if c.Entries {
 			return t.putEntry(lsn, e)
 		}
-		if !c.Uncommitted {
-			lacksCommit, err := known.lacksCommit(e)
+		if !c.Uncommitted && e.Kind == entry.KindRecords && !outcome.IsSettled(e.Header) {
+			outcomes, err := ledger()
 			if err != nil {
 				return err
-			} else if lacksCommit {
+			} else if outcomes.Of(e.Header) != outcome.Committed {
 				leftOut++
 				return nil
 			}
@@ -334,6 +333,19 @@ func (c *dumpCommand) Run(t *tool) error {
 	}
 	return exitOf[report.Verdict]
 }
+
+// readLedger makes a pass of its own over the partition. Only a partition with transactions needs that.
+func (c *dumpCommand) readLedger(t *tool, codec *wal.Codec) (*outcome.Ledger, error) {
+	ledger := new(outcome.Ledger)
+	_, err := c.pass(t, codec, func(_ uint64, _ wal.LSN, e entry.Entry) error {
+		ledger.Note(e)
+		return nil
+	})
+	return ledger, err
+}
+
+// A visitor gets the entries of a partition, as in engine.Dump.
+type visitor = func(start uint64, lsn wal.LSN, e entry.Entry) error
 
 func (c *dumpCommand) pass(t *tool, codec *wal.Codec, visit visitor) (engine.Report, error) {
 	if c.Generation == nil {
@@ -367,14 +379,14 @@ func (t *tool) putEntry(lsn wal.LSN, e entry.Entry) error {
 	case entry.KindConf:
 		return t.put(value, "%sa change of the members", text)
 	case entry.KindMarker:
-		m, outcome := e.Marker(), "abort"
+		m, ending := e.Marker(), "abort"
 		if m.Commit {
-			outcome = "commit"
+			ending = "commit"
 		}
-		value["transaction"], value["outcome"], value["first_offset"] = e.Transaction, outcome, m.First
+		value["transaction"], value["outcome"], value["first_offset"] = e.Transaction, ending, m.First
 		value["producer"] = map[string]any{"id": e.Producer.ID, "epoch": e.Producer.Epoch}
 		return t.put(value, "%soffset %d, %s of transaction %d from offset %d, producer %d, epoch %d",
-			text, e.Base, outcome, e.Transaction, m.First, e.Producer.ID, e.Producer.Epoch)
+			text, e.Base, ending, e.Transaction, m.First, e.Producer.ID, e.Producer.Epoch)
 	}
 	compression := e.Compression
 	if e.Codec == entry.Kafka {

@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/partition/ondisk"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/outcome"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -99,17 +100,18 @@ func (c *cursor) useIndex(roots aborts.Roots) {
 	}
 }
 
-// judge finds the outcome of an entry of the tail.
+// judge finds the outcome of an entry of the tail. After a restore the tail has compacted entries, and
+// a reader must get the same for them as from the runs.
 func (c *cursor) judge(e entry.Entry) (err error) {
-	if e.Kind != entry.KindMarker {
+	switch {
+	case outcome.IsSettled(e.Header):
+		c.abortedBy = entry.Link{}
+	case e.Kind == entry.KindMarker:
+		c.abortedBy, _ = outcome.AbortOf(e.Header, e.Marker())
+	default:
 		c.abortedBy, _, err = c.aborts.Find(e.Header)
-		return err
 	}
-	c.abortedBy = entry.Link{}
-	if m := e.Marker(); !m.Commit && m.First < e.Base {
-		c.abortedBy = entry.Link{Offset: e.Base, First: m.First}
-	}
-	return nil
+	return err
 }
 
 // scanTail is scan for the entries of the write-ahead log, up to last, and for the offsets below end.

@@ -134,7 +134,7 @@ type CommittedCursor interface {
 	Cursor
 
 	// Aborted reports whether the entry of the present step is an aborted batch, or the marker after such
-	// batches. first is the offset at which their transaction has begun.
+	// batches. first is the offset at which their transaction has begun. It reports false for a compacted entry.
 	Aborted() (first uint64, aborted bool)
 }
 

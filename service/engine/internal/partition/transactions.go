@@ -3,6 +3,7 @@ package partition
 import (
 	"github.com/tidemark/tidemark/service/engine/internal/partition/committed"
 	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/outcome"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -33,7 +34,7 @@ func (p *Log) transactionOf(c Conditions) (uint64, error) {
 }
 
 // stillOpen is the error while a transaction that has lost its marker waits for a new one.
-func (p *Log) stillOpen(o committed.Open) error {
+func (p *Log) stillOpen(o outcome.Open) error {
 	return reason.New(reason.Overloaded, "%s: the producer's transaction at offset %d has not ended here yet", p.Name, o.First)
 }
 
@@ -73,8 +74,8 @@ func (p *Log) Mark(end Ending) (Ticket, error) {
 
 // A standing is what a partition knows of one producer's transactions.
 type standing struct {
-	open         committed.Open // after the proposals
-	lastDecision uint64         // of any producer. Those in the proposals are from this server's own catalog
+	open         outcome.Open // after the proposals
+	lastDecision uint64       // of any producer. Those in the proposals are from this server's own catalog
 }
 
 func (t *tracker) standingOf(producer uint64) standing {
@@ -108,7 +109,7 @@ func (t *tracker) rootsToAdopt() []entry.Link {
 }
 
 // OpenTransactions returns those with committed batches, oldest first.
-func (t *tracker) OpenTransactions() []committed.Open {
+func (t *tracker) OpenTransactions() []outcome.Open {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.mu.committed.Transactions.AllOpen()

@@ -5,6 +5,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/partition/committed"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/outcome"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -99,7 +100,7 @@ func (s *settling) note(lsn wal.LSN, e entry.Entry) {
 }
 
 // end returns the marker, at an LSN and an offset, for a transaction that is open after the last entry.
-func (s *settling) end(lsn wal.LSN, offset uint64, open committed.Open) entry.Entry {
+func (s *settling) end(lsn wal.LSN, offset uint64, open outcome.Open) entry.Entry {
 	m := entry.Marker{Commit: true, First: open.First, Decision: open.Number}
 	commit, isEnding := s.point.Outcome(open.Number)
 	switch {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/transactors"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
-	"github.com/tidemark/tidemark/service/engine/internal/partition/committed"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/outcome"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -28,7 +28,7 @@ func (c *Coordinator) endOrphans(ctx context.Context) (err error) {
 	return err
 }
 
-func (c *Coordinator) isOrphan(open committed.Open) bool {
+func (c *Coordinator) isOrphan(open outcome.Open) bool {
 	return open.Number <= c.table.Counter() && !transactors.HasTransaction(c.table.ByNumber(open.Number), open.Number, open.Producer.ID)
 }
 
@@ -46,7 +46,7 @@ func (c *Coordinator) passLostNumbers() error {
 }
 
 // endOrphan commits it if the catalog still knows that outcome. Otherwise it aborts it.
-func (c *Coordinator) endOrphan(ctx context.Context, p *partition.Log, open committed.Open) error {
+func (c *Coordinator) endOrphan(ctx context.Context, p *partition.Log, open outcome.Open) error {
 	isCommitted := slices.ContainsFunc(c.table.All(), func(t *pb.Transactor) bool {
 		return transactors.HasTransaction(t, open.Number, open.Producer.ID) && transactors.IsCommitted(t)
 	})

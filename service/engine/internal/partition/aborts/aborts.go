@@ -18,6 +18,7 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/outcome"
 )
 
 const fanOut = 16
@@ -47,10 +48,11 @@ func (roots Roots) Due() []entry.Link {
 // A replica that has begun with a snapshot lacks the earlier roots. So a marker may adopt roots that are
 // missing here, and may leave others.
 func (roots Roots) With(lsn uint64, h entry.Header, m entry.Marker) Roots {
-	if m.Commit || m.First == h.Base {
+	added, isAbort := outcome.AbortOf(h, m)
+	if !isAbort {
 		return roots
 	}
-	added := entry.Link{LSN: lsn, Offset: h.Base, Producer: h.Producer.ID, First: m.First, Lowest: m.First}
+	added.LSN = lsn
 	adopted := make(map[uint64]bool, len(m.Children))
 	for _, child := range m.Children {
 		added.Lowest = min(added.Lowest, child.Lowest)
@@ -69,7 +71,8 @@ func (roots Roots) With(lsn uint64, h entry.Header, m entry.Marker) Roots {
 // window is the number of offsets that one search covers.
 const window = 512
 
-// A Finder tells aborted batches from committed ones. It is fastest if it gets them in the order of the log.
+// A Finder tells aborted batches from committed ones, by the rule of package outcome. It is
+// fastest if it gets them in the order of the log.
 type Finder struct {
 	Children func(entry.Link) ([]entry.Link, error) // reads that marker
 
@@ -87,7 +90,7 @@ func (f *Finder) Use(roots Roots) {
 // Find returns the marker that has aborted a batch, and reports whether there is one. The batch
 // must be below the last stable offset that goes with the roots.
 func (f *Finder) Find(h entry.Header) (marker entry.Link, aborted bool, err error) {
-	if h.Kind != entry.KindRecords || h.Transaction == 0 || h.Compacted || len(f.roots) == 0 {
+	if h.Kind != entry.KindRecords || outcome.IsSettled(h) || len(f.roots) == 0 {
 		return entry.Link{}, false, nil
 	}
 	if h.Base < f.from || h.Base >= f.to {
@@ -96,7 +99,7 @@ func (f *Finder) Find(h entry.Header) (marker entry.Link, aborted bool, err erro
 		}
 	}
 	for _, link := range f.found[h.Producer.ID] {
-		if link.First <= h.Base && h.Base < link.Offset {
+		if outcome.Covers(link, h) {
 			return link, true, nil
 		}
 	}

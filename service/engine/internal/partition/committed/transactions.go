@@ -9,47 +9,28 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/partition/aborts"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/outcome"
 	"github.com/tidemark/tidemark/wal"
 )
-
-// Open is a transaction that has records in a partition, and no marker yet. The zero value is none.
-type Open struct {
-	Producer entry.Producer // without a sequence
-	Number   uint64
-	First    uint64 // the offset of its first record
-}
-
-// After returns the open transaction of a producer after an entry of that producer.
-func (o Open) After(h entry.Header) Open {
-	switch {
-	case h.Transaction == 0:
-		return o
-	case h.Kind == entry.KindMarker || h.Compacted: // compaction keeps only committed batches
-		return Open{}
-	case h.Transaction == o.Number:
-		return o
-	}
-	return Open{Producer: entry.Producer{ID: h.Producer.ID, Epoch: h.Producer.Epoch}, Number: h.Transaction, First: h.Base}
-}
 
 // Transactions is what the entries of a partition say about transactions. The zero value has seen none.
 //
 // A snapshot of raft has only LastDecision. The entries before it are trimmed, or compaction has settled them. The later
 // entries open their transactions again, and their markers build the index of their aborts.
 type Transactions struct {
-	open   map[uint64]Open // by producer
-	lowest uint64          // the lowest First, unless open is empty
+	open   map[uint64]outcome.Open // by producer
+	lowest uint64                  // the lowest First, unless open is empty
 
 	Aborts       aborts.Roots
 	LastDecision uint64 // the highest one in any marker
 }
 
 // OpenOf returns the open transaction of a producer.
-func (t *Transactions) OpenOf(producer uint64) Open { return t.open[producer] }
+func (t *Transactions) OpenOf(producer uint64) outcome.Open { return t.open[producer] }
 
 // AllOpen returns the open transactions, oldest first.
-func (t *Transactions) AllOpen() []Open {
-	return slices.SortedFunc(maps.Values(t.open), func(a, b Open) int { return cmp.Compare(a.First, b.First) })
+func (t *Transactions) AllOpen() []outcome.Open {
+	return slices.SortedFunc(maps.Values(t.open), func(a, b outcome.Open) int { return cmp.Compare(a.First, b.First) })
 }
 
 // Highest returns the highest number of any transaction or decision.
@@ -74,13 +55,13 @@ func (t *Transactions) Apply(lsn wal.LSN, e entry.Entry) {
 	}
 }
 
-func (t *Transactions) set(producer uint64, next Open) {
+func (t *Transactions) set(producer uint64, next outcome.Open) {
 	old, wasOpen := t.open[producer]
 	if old == next {
 		return
 	}
 	if len(t.open) == 0 {
-		t.open = map[uint64]Open{}
+		t.open = map[uint64]outcome.Open{}
 		t.lowest = math.MaxUint64
 	}
 	delete(t.open, producer)
@@ -90,7 +71,7 @@ func (t *Transactions) set(producer uint64, next Open) {
 			t.lowest = min(t.lowest, o.First)
 		}
 	}
-	if next != (Open{}) {
+	if next != (outcome.Open{}) {
 		t.open[producer] = next
 		t.lowest = min(t.lowest, next.First)
 	}
@@ -122,7 +103,7 @@ func savedTransactions(c *pb.Checkpoint) Transactions {
 	t := Transactions{LastDecision: c.LastDecision}
 	for _, o := range c.Open {
 		producer := entry.Producer{ID: o.Producer.GetId(), Epoch: o.Producer.GetEpoch()}
-		t.set(producer.ID, Open{Producer: producer, Number: o.Number, First: o.FirstOffset})
+		t.set(producer.ID, outcome.Open{Producer: producer, Number: o.Number, First: o.FirstOffset})
 	}
 	for _, l := range c.Aborts {
 		t.Aborts = append(t.Aborts, entry.Link{
