@@ -1,7 +1,10 @@
 package engine
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -163,5 +166,88 @@ func TestEncryptedTransactionsSurviveAPowerLossAndARestore(t *testing.T) {
 		restored, _ := v.restore(RestoreOptions{Codec: r.options.Codec})
 		restored.shows("a", "kept")
 		restored.hasOffsets("g: a/0=1")
+	})
+}
+
+// shortLogs returns the logs that a restore says may lack records.
+func shortLogs(result Restored) (logs []string) {
+	for _, s := range result.Short {
+		logs = append(logs, s.Log)
+	}
+	return logs
+}
+
+func TestARestoreToATimeNamesThePartitionsOfEarlierCommitsThatItAborts(t *testing.T) {
+	withVault(t, nil, func(r *rig, v *vault) {
+		r.create("b", nil)
+		r.create("open", nil)
+		r.create("aborted", nil)
+		x := r.app("x").write("a", "kept").commit()
+		first := v.run()
+		open := r.app("open").write("open", "open")
+		x.write("aborted", "aborted").abort()
+		x.write("a", "late").write("b", "late")
+		beforeCommit := moment()
+		x.commit()
+		r.create("new", nil)
+		x.write("new", "late").commit()
+		afterCommit := moment()
+		open.commit()
+		x.write("a", "mistake").commit()
+		v.run()
+
+		_, result := v.restore(RestoreOptions{At: beforeCommit})
+		require.Empty(t, result.Short)
+		require.Equal(t, 2, result.Aborted)
+
+		n, result := v.restore(RestoreOptions{At: afterCommit})
+		n.shows("a", "kept")
+		require.Equal(t, []string{"a", "b", "new"}, shortLogs(result))
+		require.Contains(t, result.Short[0].Why, "from offset 2 on, transactions are aborted that were committed")
+		require.Equal(t, 3, result.Aborted)
+		require.Equal(t, first.AsOf, result.TransactionsAsOf)
+		require.True(t, afterCommit.Equal(result.AsOf))
+	})
+}
+
+func TestARestoreNamesACommitWhoseMarkerAForcedPromotionHasLost(t *testing.T) {
+	withManualFleet(t, 1, func(f *fleet) {
+		a, b := f.nodes[0], f.standby()
+		x := f.app("x").write("a", "unmarked")
+		f.settle()
+		f.dropEntries(func(_ string, isMeta bool) bool { return !isMeta })
+		x.commit()
+		time.Sleep(time.Second)
+		a.crash()
+		b.force()
+		v := vaultAfterARun(b.rig)
+		_, result := v.restore(RestoreOptions{})
+		require.Equal(t, []ShortPartition{{Log: "a", Next: 1, Why: "from offset 0 on, transactions are aborted whose markers the backup lacks"}}, result.Short)
+
+		require.NoError(t, b.Maintain(ctx))
+		v.run()
+		v.restored().shows("a", "unmarked")
+	})
+}
+
+func TestARestoreNamesTheCommitsThatAnOlderMetaLogLacks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := onFiles(t, nil)
+		require.NoError(t, r.Close())
+		meta, older := filepath.Join(r.options.Dir, "meta"), t.TempDir()
+		require.NoError(t, os.CopyFS(older, os.DirFS(meta)))
+		r.open()
+		r.app("x").write("a", "x").commit()
+		require.NoError(t, r.Close())
+		require.NoError(t, os.RemoveAll(meta))
+		require.NoError(t, os.CopyFS(meta, os.DirFS(older)))
+		r.open()
+		v := vaultAfterARun(r)
+		_, result := v.restore(RestoreOptions{})
+		require.Equal(t, []string{"a"}, shortLogs(result))
+
+		require.NoError(t, r.Maintain(ctx))
+		v.run()
+		v.restored().shows("a", "x")
 	})
 }

@@ -170,6 +170,8 @@ func (*restoreCommand) Help() string {
 
 It takes the newest series, or the one for the time of --at, and checks all of it. It prints the time that it has reached. That may be earlier than the last run, because a run that finds nothing new stores nothing. If a log was deleted and created again between the two runs around --at, it takes the older log.
 
+Groups and transactions are those of the last run before --at. The command aborts later transactions, since a pipeline would repeat them. If one was committed before --at, it names the partitions, and the exit code is 3.
+
 After an error the directory is empty, and after a crash the server refuses it. If the backup lacks records of a partition, the command restores the rest, and the exit code is 3. If root restores into the directory of another user, that user gets the files.
 
 A backup keeps records that compaction has since dropped, and retention by size would count them. So the command shrinks each compacted log that has a --retention-size, as far as the old server had. If a partition still has more than half of its limit, the command compacts all that the settings allow. With --no-size-limit it compacts nothing.
@@ -209,16 +211,23 @@ func (c *restoreCommand) Run(t *tool) error {
 }
 
 func (c *restoreCommand) describe(t *tool, r engine.Restored) string {
-	text := fmt.Sprintf("Restored series %d into %s: %s with %s, and %s.\nIt has the records that were acknowledged before %s.\n",
-		r.Series, c.Data, count(uint64(r.Logs), "log"), count(r.Offsets, "offset"), count(uint64(r.Groups), "group"), formatTime(r.AsOf.UnixMilli()))
+	text := fmt.Sprintf("Restored series %d into %s: %s with %s, and %s.\n",
+		r.Series, c.Data, count(uint64(r.Logs), "log"), count(r.Offsets, "offset"), count(uint64(r.Groups), "group"))
+	has := "It has"
+	if len(r.Short) > 0 {
+		has = "Except in the partitions below, it has"
+	}
+	text += fmt.Sprintf("%s the records that were acknowledged before %s.\n", has, formatTime(r.AsOf.UnixMilli()))
 	if c.At != nil && c.At.time.UnixMilli() > r.AsOf.UnixMilli() {
-		text += fmt.Sprintf("That is %v before the time of --at. The backup has no later point of this server.\n", c.At.time.Sub(r.AsOf).Round(time.Millisecond))
+		text += fmt.Sprintf("That is %v before the time of --at. Up to then, the backup has no later point of this server.\n",
+			c.At.time.Sub(r.AsOf).Round(time.Millisecond))
 	}
 	if r.Aborted > 0 {
-		text += fmt.Sprintf("It has aborted %s that had no outcome yet at that time.\n", count(uint64(r.Aborted), "transaction"))
+		text += fmt.Sprintf("It has aborted %s that had no outcome in the backup's run of %s.\n",
+			count(uint64(r.Aborted), "transaction"), formatTime(r.TransactionsAsOf.UnixMilli()))
 	}
 	if len(r.Short) > 0 {
-		text += fmt.Sprintf("\nIn %s, later records may be MISSING:\n", count(uint64(len(r.Short)), "partition"))
+		text += fmt.Sprintf("\nIn %s, records may be MISSING:\n", count(uint64(len(r.Short)), "partition"))
 	}
 	for _, s := range r.Short[:min(len(r.Short), maxListed)] {
 		text += fmt.Sprintf("  Log %v ends before offset %d: %s.\n", partitionFlags{s.Log, s.Partition}, s.Next, s.Why)

@@ -169,3 +169,58 @@ func TestLastCountsRecordsAndNoMarkers(t *testing.T) {
 	require.Equal(t, "three\n", tidemark("read", "--values", "--last=2").ok(t))
 	require.Equal(t, "three\n", tidemark("read", "--values", "--last=18446744073709551615").ok(t))
 }
+
+// newTable creates the compacted log "table", and returns a transactional producer for it.
+func newTable(t *testing.T, s *servertest.Server) *kgo.Client {
+	tidemark("logs", "create", "table", "--compact").ok(t)
+	return kafkaClient(t, []string{s.KafkaAddr}, kgo.TransactionalID("app"), kgo.DefaultProduceTopic("table"))
+}
+
+// send begins a transaction with one record, whose key is its value.
+func send(t *testing.T, producer *kgo.Client, value string) {
+	require.NoError(t, producer.BeginTransaction())
+	require.NoError(t, producer.ProduceSync(t.Context(), kgo.KeyStringRecord(value, value)).FirstErr())
+}
+
+func transact(t *testing.T, producer *kgo.Client, value string, end kgo.TransactionEndTry) {
+	send(t, producer, value)
+	require.NoError(t, producer.EndTransaction(t.Context(), end))
+}
+
+func TestDumpOfARestoreHasACommitWhoseMarkerCompactionHasDropped(t *testing.T) {
+	producer := newTable(t, connect(t))
+	t.Chdir(t.TempDir())
+	send(t, producer, "unmarked")
+	tidemark("backup", "b").ok(t)
+	require.NoError(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
+	transact(t, producer, "next", kgo.TryCommit)
+	tidemark("logs", "compact", "table").ok(t)
+	tidemark("backup", "b").ok(t)
+	tidemark("restore", "b", "--data", "new").ok(t)
+	require.Equal(t, result{stdout: "unmarked\nnext\n"}, tidemark("dump", "new", "--log", "table", "--values"))
+}
+
+// nextMillisecond returns a time for --at that is after all earlier calls, and before all later ones.
+func nextMillisecond() string {
+	at := time.Now().Add(2 * time.Millisecond)
+	time.Sleep(4 * time.Millisecond)
+	return at.UTC().Format(time.RFC3339Nano)
+}
+
+func TestRestoreToATimeAdmitsTheCommitsThatItAborts(t *testing.T) {
+	producer := newTable(t, connect(t))
+	t.Chdir(t.TempDir())
+	tidemark("backup", "b").ok(t)
+	transact(t, producer, "before", kgo.TryCommit)
+	at := nextMillisecond()
+	tidemark("backup", "b").ok(t)
+
+	r := tidemark("restore", "b", "--data", "new", "--at", at)
+	require.Equal(t, exitDoubtful, r.code)
+	require.Contains(t, r.stdout, "Except in the partitions below, it has the records that were acknowledged before")
+	require.Contains(t, r.stdout, "Log table ends before offset 2: from offset 0 on, transactions are aborted that were committed")
+
+	// The manual says that a later time has them.
+	tidemark("restore", "b", "--data", "later", "--at", nextMillisecond()).ok(t)
+	require.Equal(t, "before\n", tidemark("dump", "later", "--log", "table", "--values").ok(t))
+}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -33,7 +34,8 @@ type Options struct {
 	Codec *wal.Codec // reads an encrypted backup, and encrypts the directory
 
 	// At, unless it is zero, leaves out the records that were appended later. Settings, groups and
-	// start offsets are those of the newest point that is not after At. Later transactions are aborted.
+	// start offsets are those of the newest point that is not after At. Later transactions are aborted. If one
+	// was committed before At, Result.Short has its partitions.
 	At time.Time
 
 	// NoRetention sets retention_ms to 0 in all logs. Otherwise the server drops the records that are too old by now.
@@ -59,14 +61,16 @@ type Result struct {
 	Oversized   []string `json:"oversized,omitempty"`     // the logs with records beyond their retention_bytes
 	OwnedByRoot bool     `json:"owned_by_root,omitempty"` // a server of another user cannot open the files
 
-	// Aborted counts the transactions that the restore has aborted. They were not decided at the point.
-	Aborted int `json:"aborted,omitempty"`
+	// Aborted counts the transactions that the restore has aborted. The backup has no outcome for them as of
+	// TransactionsAsOf, when the run of the point began. That time is zero if there are none, and may be before AsOf.
+	Aborted          int       `json:"aborted,omitempty"`
+	TransactionsAsOf time.Time `json:"transactions_as_of,omitzero"`
 
 	// Older is the end of an older series that may have more of an unreadable partition. It is zero if there is none.
 	Older time.Time `json:"older,omitzero"`
 }
 
-// Short is a partition that may lack records, since the backup has not copied them.
+// Short is a partition that may lack records. The backup has not copied them, or the restore has aborted their transactions.
 type Short struct {
 	Log       string `json:"log"`
 	Partition uint32 `json:"partition"`
@@ -80,6 +84,10 @@ const (
 	overtaken  = "a trim, a compaction or a forced promotion came before the next run of the backup"
 	deleted    = "the log was deleted before the next run of the backup"
 	merged     = "compaction had merged a transaction that was committed only during the backup; it is partly there, and older values of its keys may be missing"
+
+	// These take an offset.
+	undoneCommits = "from offset %d on, transactions are aborted that were committed before that time, since the backup has no offsets of groups that go with them"
+	lostMarkers   = "from offset %d on, transactions are aborted whose markers the backup lacks"
 )
 
 // epochsPerRestore fences the named producers of the lost server, also those that the backup does not know.
@@ -94,6 +102,7 @@ type restoring struct {
 	catalog *pb.MetaState
 	decided transactors.Point         // of that catalog
 	later   map[uint64]*pb.LogCommand // the logs of a catalog after the point
+	commits commits
 	targets map[backup.Partition]*target
 	asOf    int64
 }
@@ -209,6 +218,7 @@ func (r *restoring) each(do func(*target) error) error {
 // plan makes a target for each partition of the point.
 func (r *restoring) plan() {
 	r.decided = transactors.PointOf(r.catalog)
+	r.commits = newCommits(r.catalog, r.point.BeganMs, r.At)
 	gone := map[uint64]bool{}
 	for _, at := range r.point.Positions {
 		gone[at.LogId] = gone[at.LogId] || at.State == pb.BackupPosition_DELETED
@@ -246,8 +256,10 @@ func (r *restoring) apply(piece backup.Piece) error {
 	}
 	for _, part := range data.Parts {
 		if late {
+			r.commits.notePart(part)
 			err = r.applyLate(part)
 		} else if t := r.targets[backup.Partition{Log: part.LogId, N: part.Partition}]; t != nil && t.needs(c.Number) {
+			r.commits.notePart(part)
 			err = t.apply(part)
 		}
 		if errors.Is(err, entry.ErrMalformed) {
@@ -294,6 +306,7 @@ func (r *restoring) reach(piece backup.Piece) error {
 
 // noteLater takes a catalog from after the point.
 func (r *restoring) noteLater(s *pb.MetaState) {
+	r.commits.noteCatalog(s)
 	r.later = map[uint64]*pb.LogCommand{}
 	for _, c := range s.Logs {
 		r.later[c.LogId] = c
@@ -392,15 +405,39 @@ func (r *restoring) settleTransactors() {
 func (r *restoring) countUndone() int {
 	var numbers []uint64
 	for _, t := range r.targets {
-		numbers = append(numbers, t.transactions.undone...)
+		for _, u := range t.transactions.undone {
+			numbers = append(numbers, u.number)
+		}
 	}
 	slices.Sort(numbers)
 	return len(slices.Compact(numbers))
 }
 
+// whyShort returns all reasons for which a finished partition may lack records from before asOf, or "".
+func (r *restoring) whyShort(t *target) string {
+	var reasons []string
+	if t.short != "" {
+		reasons = append(reasons, t.short)
+	}
+	if unmarked := t.transactions.unmarked; len(unmarked) > 0 {
+		reasons = append(reasons, fmt.Sprintf(lostMarkers, slices.Min(unmarked)))
+	}
+	due := r.commits.beforeRun
+	if r.asOf > r.point.BeganMs {
+		due = r.commits.beforeAt
+	}
+	if offset, found := r.commits.firstBefore(due, t.transactions.undone); found {
+		reasons = append(reasons, fmt.Sprintf(undoneCommits, offset))
+	}
+	return strings.Join(reasons, "; ")
+}
+
 func (r *restoring) result() Result {
 	result := Result{ServerID: r.dir.Identity().ServerID, AsOf: time.UnixMilli(r.asOf).UTC(), Logs: len(r.catalog.Logs), Groups: len(r.catalog.Groups)}
 	result.Aborted = r.countUndone()
+	if result.Aborted > 0 {
+		result.TransactionsAsOf = time.UnixMilli(r.point.BeganMs).UTC()
+	}
 	for _, c := range r.catalog.Logs {
 		expired, oversized := false, false
 		for n := range c.Config.Partitions {
@@ -409,8 +446,8 @@ func (r *restoring) result() Result {
 			if t.short == "" && t.transactions.isTorn {
 				t.short = merged
 			}
-			if t.short != "" {
-				result.Short = append(result.Short, Short{c.Log, n, t.restoredEnd, t.short})
+			if why := r.whyShort(t); why != "" {
+				result.Short = append(result.Short, Short{c.Log, n, t.restoredEnd, why})
 			}
 			expired = expired || t.oldest != 0 && time.Now().UnixMilli()-t.oldest > int64(c.Config.RetentionMs)
 			oversized = oversized || t.oversized

@@ -13,7 +13,7 @@ import (
 //
 // A run of the backup copies the catalog first. So each partition has all records of the transactions that this
 // catalog has decided, and the groups have their offsets. Any other transaction may lack records in a partition that was copied earlier.
-// So it is aborted everywhere, even where its marker says commit.
+// So it is aborted everywhere, even where its marker says commit. The groups also lack its offsets, so a pipeline would repeat it.
 type settling struct {
 	point       transactors.Point
 	isWhole     bool   // the run has copied the partition to its end
@@ -24,9 +24,16 @@ type settling struct {
 	lastBatch     map[uint64]uint64      // by producer: the offset of the last batch of its open transaction
 	lastCompacted uint64                 // the offset of the last compacted entry below wholeBelow
 
-	highest uint64   // of all numbers in the entries
-	undone  []uint64 // the numbers of the transactions that only the restore aborts
-	isTorn  bool     // compaction has merged one of those
+	highest  uint64 // of all numbers in the entries
+	undone   []undone
+	isTorn   bool     // compaction has merged one of those
+	unmarked []uint64 // the first offsets of the decided transactions that it aborts, since the backup lacks their markers
+}
+
+// undone is a transaction that only the restore aborts.
+type undone struct {
+	number uint64
+	first  uint64 // the offset of its first record in the partition
 }
 
 func newSettling(point transactors.Point, at *pb.BackupPosition) settling {
@@ -76,7 +83,7 @@ func (s *settling) noteBatch(h entry.Header) {
 func (s *settling) undo(number uint64, m *entry.Marker, offset uint64) {
 	m.Commit = false
 	if m.First < offset {
-		s.undone = append(s.undone, number)
+		s.undone = append(s.undone, undone{number: number, first: m.First})
 		s.isTorn = s.isTorn || m.First < s.mergedBelow
 	}
 }
@@ -84,7 +91,7 @@ func (s *settling) undo(number uint64, m *entry.Marker, offset uint64) {
 // withLinks returns the marker e with the payload m. Its children are those of the restored partition, which has other LSNs.
 func (s *settling) withLinks(e entry.Entry, m entry.Marker) entry.Entry {
 	m.Children = nil
-	if !m.Commit && m.First < e.Base {
+	if _, isAbort := outcome.AbortOf(e.Header, m); isAbort {
 		m.Children = s.state.Aborts.Due()
 	}
 	e.Payload = entry.Mark(e.Producer, e.Transaction, m).Payload
@@ -110,6 +117,9 @@ func (s *settling) end(lsn wal.LSN, offset uint64, open outcome.Open) entry.Entr
 		s.undo(open.Number, &m, offset)
 	default: // it had its marker. Compaction drops that of a commit, and the backup may have missed any
 		m.Commit = s.isWhole && s.lastCompacted > s.lastBatch[open.Producer.ID]
+		if !m.Commit {
+			s.unmarked = append(s.unmarked, open.First)
+		}
 	}
 	e := entry.Mark(open.Producer, open.Number, m)
 	e.Base = offset
