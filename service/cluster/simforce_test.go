@@ -243,7 +243,7 @@ func (s *sim) checkLoss(e *era, loss *pb.Loss) {
 	s.counts["records lost by force"] += int(was.end() - min(was.end(), loss.FirstLost))
 }
 
-// checkDiverged looks for each record that a member had shown and the new era lacks. A trim or a
+// checkDiverged looks for each committed record that a member had shown and the new era lacks. A trim or a
 // compaction of the old era may have reached the member at the last moment.
 func (s *sim) checkDiverged(m move) {
 	names, _ := m.process.simServer.disk.State().Oldest().Disk().ReadDir(mainDir)
@@ -260,7 +260,7 @@ func (s *sim) checkDiverged(m move) {
 		keptBy := func(e *era) bool {
 			return e != nil && offset < e.history(m.stream).end() && e.history(m.stream).records[offset] == f
 		}
-		if f.isMarker() || s.plan.compacts && !m.isCommitted(f) {
+		if !m.isCommitted(f) { // the member may have the marker of an abort that it has not shown yet
 			continue
 		}
 		if keptBy(m.to) || keptBy(m.emptiedFor) || slices.ContainsFunc(m.records[offset+1:], replaced) {
@@ -285,7 +285,8 @@ func (s *sim) readDiverged(server *simServer, id stream) map[string]bool {
 	disk, saved := server.disk.State().Oldest().Disk(), map[string]bool{}
 	names, _ := disk.ReadDir(simDir)
 	for _, name := range names {
-		if !strings.Contains(name.Name(), fmt.Sprintf("-%d.", id.partition)) || !strings.HasSuffix(name.Name(), ".diverged") {
+		suffix := filepath.Ext(name.Name())
+		if !strings.Contains(name.Name(), fmt.Sprintf("-%d.", id.partition)) || suffix != ".diverged" && suffix != ".undecided" {
 			continue
 		}
 		data, _ := disk.ReadFile(filepath.Join(simDir, name.Name()))

@@ -142,7 +142,7 @@ func DumpGeneration(ctx context.Context, dir string, codec *wal.Codec, log strin
 	return inspect.Dump(ctx, dir, codec, log, partition, &generation, visit)
 }
 
-// DumpDiverged copies a file *.diverged from r to w, as lines of JSON. The codec may be nil if the file is plain.
+// DumpDiverged copies a file *.diverged or *.undecided from r to w, as lines of JSON. The codec may be nil if the file is plain.
 func DumpDiverged(w io.Writer, r io.Reader, codec *wal.Codec) error {
 	return storage.DecodeLines(w, r, codec)
 }

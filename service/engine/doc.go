@@ -23,6 +23,7 @@
 //	checked-key-ids                   saves Open from checking the same keys against all logs again
 //	restoring                         a restore has not ended, so Open refuses the directory
 //	*.diverged                        records that the leader lacks, as lines of JSON
+//	*.undecided                       the same for the records of open transactions
 //	logs/<id>/*.kept                  a damaged replica that may have such records
 //
 // Names of logs are only in the meta log, and an id is never used again. Each write-ahead log has

@@ -67,8 +67,8 @@ type Options struct {
 	// BackupPieceSize is the number of bytes after which a piece of a backup ends. 0 means 4 MiB. Tests lower it.
 	BackupPieceSize int
 
-	// Codec encrypts the entries, the runs, the meta log, the snapshots, the files *.diverged and the
-	// backups. It must have Keys, and AcceptPlain for a directory that has been used without it.
+	// Codec encrypts the entries, the runs, the meta log, the snapshots, the files *.diverged and *.undecided,
+	// and the backups. It must have Keys, and AcceptPlain for a directory that has been used without it.
 	// Open fails with [wal.ErrKey] if stored data needs another key. To rotate, call [Engine.ReloadKeys].
 	//
 	// Give all members the same keys. Otherwise [Engine.Status] warns, and [Engine.AddMember] refuses

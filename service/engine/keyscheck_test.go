@@ -187,5 +187,8 @@ func TestKeysOfSnapshotsAndOfSavedRecordsAreNeeded(t *testing.T) {
 		require.NoError(f.t, file.reload(1, 2, 3, 4))
 		require.ErrorContains(f.t, file.reload(1, 3, 4), "a-0.diverged")
 		require.ErrorContains(f.t, file.reload(1, 2, 4), "snapshot-")
+
+		require.NoError(f.t, a.disk.Rename("data/a-0.diverged", "data/a-0.undecided"))
+		require.ErrorContains(f.t, file.reload(1, 3, 4), "a-0.undecided")
 	})
 }

@@ -150,6 +150,8 @@ func (c *promoteCommand) nextSteps(status *client.Status) string {
 		"  1. Start it. It saves the records that %s lacks in files *.diverged in its directory, and goes on as a learner.\n"+
 		"     If its data is lost, start it on an empty directory, and run \"tidemark members replace NAME\".\n"+
 		"  2. Run \"tidemark members promote NAME\" to let it vote.\n"+
-		"  3. Look at its files *.diverged. \"tidemark append --records -f FILE\" appends those records again.",
+		"  3. Look at its files *.diverged. \"tidemark append --records -f FILE\" appends those records again.\n"+
+		"     For a log with transactions, append only *.committed.diverged. Another file may have aborted records.\n"+
+		"     A file *.undecided has open transactions: append it only if their producers have seen a commit.",
 		strings.Join(others, ", "), c.Name)
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"testing"
 	"time"
@@ -142,6 +143,36 @@ func TestForcedPromotionNamesTheUnfinishedTransactions(t *testing.T) {
 	c, d := startCluster(t, 1, engine.Cluster{Manual: true})
 	fillWithTransactions(t, c.Members[0])
 	require.Contains(t, d.run("promote", "a", "--force", "--dry-run").ok(t), "LOG      PARTITION  TRANSACTION\ndefault  0          slow\n\n")
+}
+
+func TestTheStepsAfterAForcedPromotionPublishOnlyCommittedRecords(t *testing.T) {
+	t.Parallel()
+	c, d := startCluster(t, 2, engine.Cluster{Manual: true})
+	a, b := c.Members[0], c.Members[1]
+	d.run("members", "demote", "b").ok(t)
+	d.run("promote", "b").ok(t)
+	c.Settle()
+	a.Stop()
+	fillWithTransactions(t, b)
+	b.Stop()
+	a.Restart()
+	steps := d.run("promote", "a", "--force").ok(t)
+	b.Restart()
+	d.run("members", "promote", "b").ok(t)
+
+	fileOf := func(pattern string) string {
+		require.Contains(t, steps, pattern)
+		paths, err := filepath.Glob(filepath.Join(b.Options.Engine.Dir, pattern))
+		require.NoError(t, err)
+		require.Len(t, paths, 1)
+		return paths[0]
+	}
+	d.run("append", "--records", "-f", fileOf("*.committed.diverged")).ok(t)
+	require.Equal(t, "committed\nplain\n", tidemark("read", "--values", "-s", a.URL).ok(t))
+
+	require.Contains(t, tidemark("dump", fileOf("*.undecided")).ok(t), `"value":"open"`)
+	d.run("append", "--records", "-f", fileOf("*.undecided")).ok(t)
+	require.Equal(t, "committed\nplain\nopen\n", tidemark("read", "--values", "-s", a.URL).ok(t))
 }
 
 func TestRestoreCountsTheTransactionsThatItAborts(t *testing.T) {

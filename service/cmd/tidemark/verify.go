@@ -279,14 +279,14 @@ func (*dumpCommand) Help() string {
 		"\"tidemark append --records\" reads the output of --json.\n\n" +
 		"--log '#ID' reads the log in logs/ID, even if the meta log does not list it. " +
 		"Use --generation as a last resort, if no member has a better copy.\n\n" +
-		"In place of the directory, it takes a file *.diverged, and prints its lines of JSON. An encrypted directory or file needs --keys."
+		"In place of the directory, it takes a file *.diverged or *.undecided, and prints its lines of JSON. An encrypted directory or file needs --keys."
 }
 
 func (c *dumpCommand) Run(t *tool) error {
 	codec, err := loadKeys(c.Keys)
 	if err != nil {
 		return err
-	} else if info, err := os.Stat(c.Dir); err == nil && !info.IsDir() && strings.HasSuffix(c.Dir, ".diverged") {
+	} else if info, err := os.Stat(c.Dir); err == nil && !info.IsDir() && isSavedFile(c.Dir) {
 		return c.dumpDiverged(t, codec)
 	}
 	show := c.printer(t)
@@ -352,6 +352,11 @@ func (c *dumpCommand) pass(t *tool, codec *wal.Codec, visit visitor) (engine.Rep
 		return engine.DumpEncrypted(t.ctx, c.Dir, codec, c.Log, int(c.Partition), visit)
 	}
 	return engine.DumpGeneration(t.ctx, c.Dir, codec, c.Log, int(c.Partition), *c.Generation, visit)
+}
+
+// isSavedFile reports whether a name is that of a file in which a member has saved records.
+func isSavedFile(name string) bool {
+	return strings.HasSuffix(name, ".diverged") || strings.HasSuffix(name, ".undecided")
 }
 
 func (c *dumpCommand) dumpDiverged(t *tool, codec *wal.Codec) error {

@@ -167,7 +167,7 @@ func (g *Group) saveTail(first uint64, m *raftpb.Message) (mayDrop bool) {
 	}
 	var entries []entry.Entry
 	for _, e := range g.log.decoded(first, g.log.last) {
-		if e.Kind == entry.KindRecords || e.Kind == entry.KindCommand {
+		if e.Kind == entry.KindRecords || e.Kind == entry.KindMarker || e.Kind == entry.KindCommand {
 			entries = append(entries, e)
 		}
 	}

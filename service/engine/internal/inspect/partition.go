@@ -388,7 +388,7 @@ func (c *partitionCheck) examineGroup() (plan *recovery.Plan, owner string) {
 	if g.state.Diverged {
 		c.report.add(Finding{
 			Verdict: Doubtful, Problem: "this member has stopped the partition, because its copy differs from those of the others",
-			Advice: "Keep the records that differ: see the files *.diverged, or use tidemark dump. Then replace the member.",
+			Advice: "Keep the records that differ: see the files *.diverged and *.undecided, or use tidemark dump. Then replace the member.",
 		})
 	}
 	c.report.Start = max(c.report.Start, c.snapshot.Start)

@@ -87,6 +87,7 @@ func (p *Replica) Diverged(index uint64) {
 func (p *Replica) markDiverged() {
 	err := reason.New(reason.NotLeader, "%s is stopped on %s: %w here and on the other members. %s. "+
 		"Keep the records that differ: they are in a file *.diverged in its directory, or else only in tidemark dump. "+
+		"Those of open transactions are in a file *.undecided. "+
 		"Then start %[2]s on an empty directory, and run: tidemark members replace %[2]s",
 		p.Name, p.host.Dir.Name, ErrDiverged, likelyCause)
 	p.Logger.Error("this member stops a partition", "error", err)
@@ -113,8 +114,12 @@ func (p *Replica) rescue(index uint64) error {
 	if !p.differs() { // it was closed meanwhile
 		return storage.ErrStopping
 	}
+	lacked, err := p.lackedAfter(index - 1)
+	if err != nil {
+		return err
+	}
 	size := 0
-	for e, err := range p.RecordsAfter(index - 1) {
+	for e, err := range lacked {
 		if err != nil {
 			return err
 		}
@@ -126,7 +131,7 @@ func (p *Replica) rescue(index uint64) error {
 	if !p.host.Dir.Space.MayCopy(2 * int64(size)) { // JSON is larger
 		return errors.New("a copy would use the disk's reserve")
 	}
-	return p.saveRecords(p.RecordsAfter(index - 1))
+	return p.saveRecords(lacked)
 }
 
 // Keep implements raft.Guard. Until the file is durable, the partition stays behind on this member.

@@ -13,5 +13,5 @@ import (
 
 func TestLongestLogNameFitsInTheNameOfItsDivergedFile(t *testing.T) {
 	c := &pb.LogCommand{LogId: math.MaxUint64, Log: strings.Repeat("x", 249)}
-	require.LessOrEqual(t, len(divergedFile(c, math.MaxUint16, math.MaxUint64, 0)+files.TempSuffix), 255)
+	require.LessOrEqual(t, len(divergedFile(c, math.MaxUint16, summary{first: math.MaxUint64}, committedSuffix)+files.TempSuffix), 255)
 }

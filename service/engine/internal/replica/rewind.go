@@ -104,7 +104,11 @@ func (p *Replica) saveAndCut(id *storage.Identity) (cut bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if err := p.saveRecords(p.RecordsAfter(common)); err != nil {
+	lacked, err := p.lackedAfter(common)
+	if err != nil {
+		return false, err
+	}
+	if err := p.saveRecords(lacked); err != nil {
 		return false, err
 	}
 	if !p.mayCutAfter(common) {

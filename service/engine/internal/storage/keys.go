@@ -55,7 +55,7 @@ func (c *KeyCheck) RunIfChanged() error {
 // server. Damage is no error here, since it must not stop the other partitions.
 //
 // It covers the partitions with their runs and snapshots, the meta log, the journal and the files
-// *.diverged. Of each log it reads only a few records, around each earlier start or reload.
+// *.diverged and *.undecided. Of each log it reads only a few records, around each earlier start or reload.
 func (c *KeyCheck) Run() error {
 	if c.Codec == nil { // no encrypted log opens then
 		return nil
@@ -177,7 +177,7 @@ func SnapshotIndex(name string) (index uint64, ok bool) {
 func (c *KeyCheck) checkDiverged() (errs []error) {
 	names, err := c.Dir.List(c.Dir.Path)
 	for _, name := range names {
-		if filepath.Ext(name) != ".diverged" {
+		if suffix := filepath.Ext(name); suffix != DivergedSuffix && suffix != UndecidedSuffix {
 			continue
 		}
 		path := filepath.Join(c.Dir.Path, name)

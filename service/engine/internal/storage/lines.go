@@ -10,7 +10,13 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// A file *.diverged has an object of JSON on each line. With a codec, each line is encoded by itself,
+// These end the names of the files with the entries that a member's leader lacks.
+const (
+	DivergedSuffix  = ".diverged"
+	UndecidedSuffix = ".undecided" // records of transactions without an outcome
+)
+
+// Such a file has an object of JSON on each line. With a codec, each line is encoded by itself,
 // as wal.Codec.EncodeFile does it with lineLabel, and then in base64.
 const lineLabel = "tidemark diverged"
 

@@ -113,7 +113,7 @@ func (f *Files) Scan() error {
 	return f.ScanRuns()
 }
 
-// RecordsAfter yields the batches after the entry with that index. The last ones may never have been acknowledged.
+// RecordsAfter yields the batches and markers after the entry with that index. The last ones may never have been acknowledged.
 func (f *Files) RecordsAfter(index uint64) iter.Seq2[entry.Entry, error] {
 	return func(yield func(entry.Entry, error) bool) {
 		if !f.HasWAL() {
@@ -123,7 +123,7 @@ func (f *Files) RecordsAfter(index uint64) iter.Seq2[entry.Entry, error] {
 		if runs := f.runs.Load(); runs != nil && from > wal.LSN(index+1) {
 			// The offsets of the compacted entries are unknown, so save all records of the runs.
 			for r, err := range runs.Clean(0) {
-				e, malformed := DecodeKept(r)
+				e, malformed := Stretched(r)
 				if !yield(e, cmp.Or(err, malformed)) {
 					return
 				}
@@ -140,6 +140,20 @@ func (f *Files) RecordsAfter(index uint64) iter.Seq2[entry.Entry, error] {
 			}
 		}
 	}
+}
+
+// IndexBefore returns an index for [Files.RecordsAfter] that leaves out no record from an offset on. It searches back from
+// the entry with the index last.
+func (f *Files) IndexBefore(offset, last uint64) (uint64, error) {
+	first := max(f.Manifest().Tail, f.WAL().FirstLSN())
+	var buffer []byte
+	for lsn := wal.LSN(last); lsn >= first; lsn-- {
+		h, err := f.Header(lsn, &buffer)
+		if err != nil || h.Next() <= offset {
+			return uint64(lsn), err
+		}
+	}
+	return 0, nil
 }
 
 // StartForSize counts segments and runs from the newest to the oldest, until they hold at least
