@@ -114,7 +114,7 @@ func Verify(ctx context.Context, dir string, progress func(done, total int64)) (
 // VerifyEncrypted is [Verify] with the Options.Codec of the server. With a nil codec, it checks only
 // the checksums of encrypted files: see Report.Encrypted.
 func VerifyEncrypted(ctx context.Context, dir string, codec *wal.Codec, progress func(done, total int64)) ([]Report, error) {
-	return inspect.Verify(ctx, dir, codec, progress)
+	return inspect.Verify(ctx, nil, dir, codec, progress)
 }
 
 // Dump checks one partition as [Verify] does, and passes each readable entry to visit. It goes on
@@ -132,14 +132,14 @@ func Dump(ctx context.Context, dir, log string, partition int, visit func(start 
 // DumpEncrypted is [Dump] with the Options.Codec of the server. If that lacks a key, the error is [wal.ErrKey].
 func DumpEncrypted(ctx context.Context, dir string, codec *wal.Codec, log string, partition int,
 	visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
-	return inspect.Dump(ctx, dir, codec, log, partition, nil, visit)
+	return inspect.Dump(ctx, nil, dir, codec, log, partition, nil, visit)
 }
 
 // DumpGeneration is [DumpEncrypted] for the copy in logs/ID/PARTITION.GENERATION, or in logs/ID/PARTITION for
 // generation 0. A member keeps such an older copy until a move or a repair has ended.
 func DumpGeneration(ctx context.Context, dir string, codec *wal.Codec, log string, partition int, generation uint64,
 	visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
-	return inspect.Dump(ctx, dir, codec, log, partition, &generation, visit)
+	return inspect.Dump(ctx, nil, dir, codec, log, partition, &generation, visit)
 }
 
 // DumpDiverged copies a file *.diverged or *.undecided from r to w, as lines of JSON. The codec may be nil if the file is plain.

@@ -6,15 +6,20 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/badpage"
 	"github.com/tidemark/tidemark/internal/need"
+	"github.com/tidemark/tidemark/service/engine/internal/inspect"
+	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/journal"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -175,6 +180,9 @@ func TestServerGoesOnWithoutItsJournalOnlyOnCommand(t *testing.T) {
 		require.Contains(t, fmt.Sprint(r.verifyPartition(0).Notes), loss)
 		notice := r.Status(ctx).Notices[0]
 		require.Contains(t, notice, loss)
+		piece, err := r.ReadBackup(ctx, new(pb.ReadBackupRequest))
+		require.NoError(t, err)
+		require.Contains(t, fmt.Sprint(piece.Problems), loss)
 		r.obey(notice, `find .*`)
 		require.Empty(t, r.Status(ctx).Notices)
 	}
@@ -234,4 +242,61 @@ func TestVerifyFindsAPartitionThatAnOlderMetaLogLacks(t *testing.T) {
 	require.NoError(t, os.RemoveAll(meta))
 	require.NoError(t, os.CopyFS(meta, os.DirFS(older)))
 	require.Contains(t, fmt.Sprint(r.verifyAll()[0].Findings), r.path("..", "1")+" is not in the meta log")
+}
+
+func TestMemberCopiesAReplicaWhoseRecordsOnlyTheJournalHas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t)
+		f.tuning.sharing = journal.Always
+		a := f.grow(3, nil).leader()
+		a.fill(1, 1)
+		a.fill(1, 1)
+		a.crash()
+		for _, name := range a.names(a.path("wal")) {
+			if filepath.Ext(name) == ".seg" {
+				require.NoError(t, a.disk.Remove(a.path("wal", name)))
+			}
+		}
+		a.start()
+		time.Sleep(time.Minute)
+		f.hold(0, 2)
+		require.Empty(t, a.Status(ctx).Warnings)
+	})
+}
+
+func TestBadSectorCostsOnlyTheOffsetsThatVerifyNames(t *testing.T) {
+	const records = 60
+	r := simulated(t, nil)
+	for range records {
+		r.fill(1, 1)
+	}
+	require.NoError(t, r.Close())
+	t.Chdir(t.TempDir())
+	copyOut(t, r.disk, "data", "data") // inspect reads the small files from the operating system
+	hidden := 0
+	for _, page := range badpage.All(t, r.disk, r.path("wal")) {
+		on := page.Copy(r.disk).FS()
+		var dumped []uint64
+		report, err := inspect.Dump(ctx, on, "data", nil, "a", 0, nil, func(_ uint64, _ wal.LSN, e entry.Entry) error {
+			dumped = append(dumped, e.Base)
+			return nil
+		})
+		require.NoError(t, err)
+		reports, err := inspect.Verify(ctx, on, "data", nil, func(_, _ int64) {})
+		require.NoError(t, err)
+		require.Equal(t, report, reports[1])
+		require.Greater(t, len(dumped), records/2, "%s at %d: %+v", page.Path, page.Off, report)
+		for offset := range uint64(records) {
+			isNamed := slices.ContainsFunc(report.Findings, func(f Finding) bool {
+				return f.Offsets != nil && f.Offsets.From <= offset && (f.Offsets.Before == nil || offset < *f.Offsets.Before)
+			})
+			require.True(t, isNamed || slices.Contains(dumped, offset), "offset %d, with %s at %d: %+v", offset, page.Path, page.Off, report)
+		}
+		for _, f := range report.Findings {
+			require.Equal(t, Unreadable, f.Verdict, f.Problem)
+			require.Contains(t, f.Problem, "walctl repair "+r.path("wal"))
+		}
+		hidden += records - len(dumped)
+	}
+	require.GreaterOrEqual(t, hidden, records)
 }

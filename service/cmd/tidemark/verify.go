@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 
@@ -222,11 +223,14 @@ func (d dataArgument) describeFindings(r engine.Report, alike ...engine.Report) 
 		text += "  If no other member has this partition, copy the readable records to a new log:\n" +
 			fmt.Sprintf("    tidemark dump %s --log %s --partition %s --generation %d --json > saved.json\n    %s\n",
 				d.arguments(r), quote(r.Log), partition, r.Generation, loadSaved)
-	} else if r.Verdict == engine.Damaged {
+	} else if r.Verdict == engine.Damaged || r.Member == "" && slices.ContainsFunc(r.Findings, hidesRecords) {
 		text += "  If it stays damaged, and you have no backup:\n    " + strings.Join(d.salvage(r, partition), "\n    ") + "\n"
 	}
 	return text + "\n"
 }
+
+// hidesRecords reports whether f is about a bad sector with records.
+func hidesRecords(f engine.Finding) bool { return f.Verdict == engine.Unreadable && f.Offsets != nil }
 
 // describeUncommitted is like describeFindings, for the records that a member may still lose.
 func describeUncommitted(r engine.Report) string {

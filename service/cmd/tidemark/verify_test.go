@@ -248,3 +248,20 @@ func TestVerifyAndDumpOnAMemberWithSomePartitions(t *testing.T) {
 		require.Contains(t, older.stderr, "offsets 0 to 1")
 	}
 }
+
+func TestLostLogOfARestoreGetsItsAdviceOnce(t *testing.T) {
+	connect(t)
+	tidemark("logs", "create", "wide", "--partitions", "32").ok(t)
+	tidemark("append", "-l", "wide", "-p", "3", "kept").ok(t)
+	store, dir := filepath.Join(t.TempDir(), "store"), filepath.Join(t.TempDir(), "data")
+	tidemark("backup", store).ok(t)
+	tidemark("restore", store, "--data", dir).ok(t)
+	log := filepath.Join(dir, "logs", "2")
+	require.NoError(t, os.RemoveAll(log))
+	require.NoError(t, os.Mkdir(log, 0o700))
+
+	out := tidemark("verify", dir).stdout
+	require.Contains(t, out, "Log wide, in the partitions 0 to 31, is damaged")
+	require.Equal(t, 1, strings.Count(out, "To do"))
+	require.NotRegexp(t, "list of empty|rebuild", out, "the restore has given partition 3 a record")
+}

@@ -104,6 +104,9 @@ func (p *piece) beginRun(began time.Time) {
 		p.data.Catalog, p.room = state, p.room-size
 	}
 	p.problems = append(p.problems, p.set.Doubts()...)
+	if loss := p.set.Dir.LossNotice(); loss != "" {
+		p.problems = append(p.problems, reason.Text(loss))
+	}
 	known := backup.ByPartition(c.Positions)
 	c.BeganMs, c.Positions, c.Pending, c.End, c.Laps = began.UnixMilli(), nil, 0, nil, 0
 	for _, log := range state.Logs {

@@ -46,7 +46,8 @@ func (d *directory) withoutJournalAdvice() string {
 		command = fmt.Sprintf("mv %q %q && %s", d.JournalDir(), aside, command)
 	}
 	return "Or go on without the journal. Only the logs that this report names as not closed may lose records. New records\n" +
-		"reuse their offsets, and transactions may be torn. As the server's user, run this, and verify again: " + command
+		"reuse their offsets, transactions may be torn, and the next backup needs --full.\n" +
+		"As the server's user, run this, and verify again: " + command
 }
 
 // unknownAdvice is for the files of a log or a partition that the meta log lacks.

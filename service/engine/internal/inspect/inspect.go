@@ -84,14 +84,19 @@ type Span struct {
 }
 
 // needsRemedy reports whether data is damaged, or lies on a bad sector.
-func (f Finding) needsRemedy() bool { return f.Verdict == Damaged || f.Advice == sectorAdvice }
+func (f Finding) needsRemedy() bool { return f.Verdict == Damaged || f.isBadSector() }
+
+func (f Finding) isBadSector() bool { return f.Advice == sectorAdvice }
+
+func (r *Report) hasBadSector() bool { return slices.ContainsFunc(r.Findings, Finding.isBadSector) }
 
 func (r *Report) add(f Finding) {
 	r.Verdict, r.Findings = max(r.Verdict, f.Verdict), append(r.Findings, f)
 }
 
-func Verify(ctx context.Context, dir string, codec *wal.Codec, progress func(done, total int64)) ([]Report, error) {
-	d, err := openDirectory(dir, codec)
+// Verify is engine.Verify. It reads the write-ahead logs through on; nil means the operating system.
+func Verify(ctx context.Context, on wal.FS, dir string, codec *wal.Codec, progress func(done, total int64)) ([]Report, error) {
+	d, err := openDirectory(on, dir, codec)
 	if err != nil {
 		return nil, err
 	}
@@ -141,9 +146,9 @@ func Verify(ctx context.Context, dir string, codec *wal.Codec, progress func(don
 }
 
 // Dump reads the copy with that generation. nil means the present one.
-func Dump(ctx context.Context, dir string, codec *wal.Codec, log string, partition int, generation *uint64,
+func Dump(ctx context.Context, on wal.FS, dir string, codec *wal.Codec, log string, partition int, generation *uint64,
 	visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
-	d, err := openDirectory(dir, codec)
+	d, err := openDirectory(on, dir, codec)
 	if err != nil {
 		return Report{}, err
 	}
@@ -184,7 +189,7 @@ func Dump(ctx context.Context, dir string, codec *wal.Codec, log string, partiti
 
 // CheckDirectory is engine.CheckDirectory. A server that joins a cluster founds none.
 func CheckDirectory(path, name string, codec *wal.Codec, lost []segment.KeyID, clustered, joins bool) error {
-	d := &directory{Outside: storage.Inspect(path, name, codec)}
+	d := &directory{Outside: storage.Inspect(nil, path, name, codec)}
 	defer d.Close()
 	id, err := d.ReadIdentity()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -225,8 +230,8 @@ type directory struct {
 	roster *pb.Roster // nil on a single server, and if the meta log is unknown
 }
 
-func openDirectory(path string, codec *wal.Codec) (*directory, error) {
-	d := &directory{Outside: storage.Inspect(path, "", codec), proofs: proofs{mayRebuild: map[uint64]bool{}}}
+func openDirectory(on wal.FS, path string, codec *wal.Codec) (*directory, error) {
+	d := &directory{Outside: storage.Inspect(on, path, "", codec), proofs: proofs{mayRebuild: map[uint64]bool{}}}
 	_, err := d.ReadIdentity()
 	if errors.Is(err, fs.ErrNotExist) {
 		if len(d.logsOnDisk()) > 0 {

@@ -48,7 +48,7 @@ func (d *directory) readJournal() []Finding {
 	}
 	for i, f := range found.Findings {
 		found.Findings[i].Problem = storage.JournalName + ": " + f.Problem
-		if f.needsRemedy() {
+		if f.Verdict == Damaged || f.isBadSector() && d.Err() != nil { // a start passes a sector that hides no record
 			d.lacksJournal = true
 			found.Findings[i].Advice += "\n" + d.withoutJournalAdvice()
 		}
@@ -101,7 +101,7 @@ func (d *directory) checkLosses(r *Report, at storage.Location, plan *recovery.P
 	}
 }
 
-const journalFirst = "Follow the steps for the journal, which stand under the meta log."
+const journalFirst = "Follow the steps for the journal, above."
 
 // checkNotAwaited reports records in the journal that the files at that location lack.
 func (d *directory) checkNotAwaited(r *Report, at storage.Location) (isAwaited bool) {

@@ -28,7 +28,7 @@ const (
 )
 
 // examine checks the files of the write-ahead log in r.Dir. It returns nil if there are no entries
-// to look at. The caller reports a refusal of the plan.
+// to look at. The caller reports a refusal of the plan. After a bad sector, the plan is that of the other bytes.
 func (r *Report) examine(on wal.FS) *recovery.Plan {
 	plan, err := recovery.Examine(recovery.Config{FS: on, Dir: r.Dir, Full: true, Live: true})
 	if err == nil && !plan.Exists && plan.Refusal() == nil {
@@ -36,7 +36,7 @@ func (r *Report) examine(on wal.FS) *recovery.Plan {
 	}
 	if err != nil {
 		r.add(findingOf(err, nil))
-		return nil
+		return planBesideSectors(on, r.Dir, err)
 	}
 	if plan.Refusal() != nil {
 		return plan
@@ -56,6 +56,18 @@ func (r *Report) examine(on wal.FS) *recovery.Plan {
 	}
 	for _, f := range found {
 		r.add(f)
+	}
+	return plan
+}
+
+// planBesideSectors returns nil unless cause is a bad sector. If that hides the end of the log, the plan is empty.
+func planBesideSectors(on wal.FS, dir string, cause error) *recovery.Plan {
+	if !errors.Is(cause, wal.ErrUnreadable) {
+		return nil
+	}
+	plan, err := recovery.Examine(recovery.Config{FS: on, Dir: dir, Live: true, PassDamage: true})
+	if err != nil {
+		return new(recovery.Plan)
 	}
 	return plan
 }
@@ -136,7 +148,9 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 		return ctx.Err()
 	}
 	refusal := plan.Refusal()
-	if c.missingKey != nil {
+	hasBadSector := c.report.hasBadSector()
+	isWhole := refusal == nil && !hasBadSector
+	if c.missingKey != nil || hasBadSector && plan.Meta == nil {
 		owner = c.presumedOwner(manifest)
 	}
 	if c.first = plan.Report.First; refusal == nil && strings.TrimSuffix(owner, storage.WithRuns) != c.Owner {
@@ -146,8 +160,10 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 		})
 		return ctx.Err()
 	}
-	c.checkManifest(manifest, plan, owner)
-	if err := c.walk(ctx, plan, visit); err != nil {
+	if !hasBadSector {
+		c.checkManifest(manifest, plan, owner)
+	}
+	if err := c.walk(ctx, plan, isWhole, visit); err != nil {
 		return err
 	}
 	for _, span := range c.open {
@@ -156,13 +172,13 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 		}
 	}
 	single := c.group == nil && (c.missingKey == nil || c.directory.Identity().MemberID == 0)
-	if refusal == nil && single && plan.Report.First > plan.Report.Last && plan.Report.Last > 0 {
+	if isWhole && single && plan.Report.First > plan.Report.Last && plan.Report.Last > 0 {
 		c.report.add(findingOf(c.NoEntries(), nil))
 	}
 	switch {
 	case refusal != nil && c.report.Verdict != Damaged:
 		c.report.add(Finding{Verdict: Damaged, Problem: refusal.Error(), Advice: repairAdvice(c.WALDir)})
-	case refusal == nil && plan.Report.Last < c.saved.LSN:
+	case isWhole && plan.Report.Last < c.saved.LSN:
 		c.report.add(Finding{
 			Verdict: Damaged, Offsets: &Span{c.report.Next, &c.saved.Next},
 			Problem: fmt.Sprintf("%s ends at LSN %d, but its checkpoint shows that LSN %d was durable", c.WALDir, plan.Report.Last, c.saved.LSN),
@@ -216,8 +232,7 @@ func (c *partitionCheck) checkFileless() (needsFiles bool) {
 	return !isFileless
 }
 
-func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, visit func(wal.LSN, entry.Entry) error) error {
-	whole := plan.Refusal() == nil
+func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, whole bool, visit func(wal.LSN, entry.Entry) error) error {
 	for piece, err := range recovery.Rescue(recovery.Config{FS: c.directory.FS(), Dir: c.WALDir, Live: true}) {
 		if piece.Kind == recovery.PieceRecord && piece.LSN != c.state.LSN+1 {
 			c.state = committed.Empty() // Rescue skips the segments that a server drops meanwhile

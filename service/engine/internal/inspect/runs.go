@@ -63,7 +63,7 @@ func (c *runCheck) walk(ctx context.Context, visit func(wal.LSN, entry.Entry) er
 	plan := c.found.examine(c.directory.FS())
 	if plan == nil {
 		return ctx.Err()
-	} else if plan.Refusal() == nil {
+	} else if plan.Refusal() == nil && !c.found.hasBadSector() {
 		name, err := c.directory.metaOf(plan)
 		if c.lacksKey(err) {
 			name, err = []byte(c.run.Name), nil
@@ -74,7 +74,7 @@ func (c *runCheck) walk(ctx context.Context, visit func(wal.LSN, entry.Entry) er
 		}
 	}
 	next, lost := c.run.First, new(uint64) // lost is the end of the last damage, which the next entry sets
-	for piece, err := range recovery.Rescue(recovery.Config{Dir: dir, Live: true}) {
+	for piece, err := range recovery.Rescue(recovery.Config{FS: c.directory.FS(), Dir: dir, Live: true}) {
 		var e entry.Entry
 		if err == nil && piece.Kind == recovery.PieceRecord {
 			e, err = c.decode(piece)

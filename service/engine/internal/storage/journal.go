@@ -49,9 +49,9 @@ type Outside struct {
 	*journal.Outside
 }
 
-// Inspect changes no file. The caller closes the result.
-func Inspect(path, name string, codec *wal.Codec) Outside {
-	o, disk := journal.NewOutside(nil), osDisk()
+// Inspect changes no file. It reads the write-ahead logs through base, which may be nil. The caller closes the result.
+func Inspect(base wal.FS, path, name string, codec *wal.Codec) Outside {
+	o, disk := journal.NewOutside(base), osDisk()
 	disk.Logs = o.FS()
 	return Outside{New(Options{Path: path, Name: name, Codec: codec, Disk: disk}), o}
 }

@@ -60,11 +60,15 @@ func (l *losses) sorted() []Location {
 }
 
 // keepLossMark renames the mark that walctl leaves, since wal.Open would remove it. That needs no space.
+// The file of an earlier loss stays, and covers this one too.
 func (d *Dir) keepLossMark(at Location) error {
 	mark := filepath.Join(at.WALDir, archivefile.GivingUp)
 	if _, err := d.Read(mark); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
+		return err
+	}
+	if _, err := d.Read(at.lossFile()); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return d.disk.Files.Rename(mark, at.lossFile())
@@ -94,7 +98,7 @@ func (d *Dir) AcceptedLoss(p Location) string {
 		return ""
 	}
 	from := "its newest records"
-	if next := strings.TrimSpace(string(text)); next != "" && !d.HasGivenUp(p) {
+	if next := strings.TrimSpace(string(text)); next != "" {
 		from = "the records that it had from " + next + " on"
 	}
 	return fmt.Sprintf("%s may have lost %s, and an operator has accepted that", p.Name, from)

@@ -144,6 +144,9 @@ type GroupOptions struct {
 
 // OpenGroup opens the write-ahead log of a raft group, and checks its owner. Group 0 is the meta log.
 func (d *Dir) OpenGroup(loop *raft.Loop, c raft.Config, o GroupOptions) (*raft.Group, error) {
+	if err := d.checkNotAwaited(o.At); err != nil { // an older vote file may call the replica empty
+		return nil, err
+	}
 	options := etcdraft.Options{Log: d.metaOptions(), Adopt: o.Adopt}
 	if c.ID != 0 {
 		options.Log = d.partitionOptions(o.At, o.Config)
