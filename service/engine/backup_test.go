@@ -629,3 +629,19 @@ func FuzzReadBackup(f *testing.F) {
 		}
 	})
 }
+
+func TestARestoreToATimeNamesANewLogThatTheNextRunCouldNotRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := onFiles(t, nil)
+		require.NoError(t, r.DeleteLog("a"))
+		v := vaultAfterARun(r)
+		r.create("a", small())
+		r.fill(9, 1)
+		at := moment()
+		r.flipIn(r.log().WALDir, 0)
+		require.True(t, v.run().Incomplete)
+
+		_, result := v.restore(RestoreOptions{At: at})
+		require.Equal(t, []restore.Short{{Log: "a", Why: "the backup could not read it"}}, result.Short)
+	})
+}

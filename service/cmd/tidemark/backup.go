@@ -232,6 +232,9 @@ func (c *restoreCommand) describe(t *tool, r engine.Restored) string {
 	for _, s := range r.Short[:min(len(r.Short), maxListed)] {
 		text += fmt.Sprintf("  Log %v ends before offset %d: %s.\n", partitionFlags{s.Log, s.Partition}, s.Next, s.Why)
 	}
+	if more := len(r.Short) - maxListed; more > 0 {
+		text += fmt.Sprintf("  And %d more. With --json, a restore lists all.\n", more)
+	}
 	if !r.Older.IsZero() {
 		text += fmt.Sprintf("An older series may have more of these records. To restore it, use --at %s.\n", formatTime(r.Older.UnixMilli()))
 	}

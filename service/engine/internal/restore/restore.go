@@ -286,7 +286,12 @@ func (r *restoring) reach(piece backup.Piece) error {
 		r.asOf = min(c.BeganMs, r.At.UnixMilli())
 	}
 	for _, at := range c.Positions {
-		switch t := r.targets[backup.Partition{Log: at.LogId, N: at.Partition}]; {
+		key := backup.Partition{Log: at.LogId, N: at.Partition}
+		isUnread := at.State == pb.BackupPosition_INCOMPLETE && at.Next == 0
+		if log := r.later[key.Log]; isUnread && log != nil && r.targets[key] == nil {
+			r.addLater(log) // it is newer than the point, and may have had records before At
+		}
+		switch t := r.targets[key]; {
 		case t == nil:
 		case !piece.Late && t.next != at.Next:
 			return backup.Damaged(piece.Name, "%s ends at offset %d, want %d", t.Name, t.next, at.Next)
