@@ -234,6 +234,17 @@ func (r *rig) create(name string, config *pb.LogConfig) {
 	require.NoError(r.t, err)
 }
 
+func TestAbortGivesAnEmptyPartitionNoFiles(t *testing.T) {
+	withWide(t, filelessFrom, func(t *testing.T, r *rig) {
+		app := r.app("x").join("a").abort()
+		synctest.Wait()
+		require.Equal(t, []string{"fileless"}, r.names(dirOfA))
+		app.write("a", "lost").abort().write("a", "kept").commit()
+		synctest.Wait()
+		require.Equal(t, "kept", committedIn(t, r.a(), 0, 9))
+	})
+}
+
 func TestTheLastStableOffsetIsTheFirstRecordOfTheOldestOpenTransaction(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		r.set("p")

@@ -161,6 +161,10 @@ func (c *Coordinator) mark(group uint64, end partition.Ending) (partition.Ticket
 	if err != nil {
 		return nil, err
 	}
+	// An empty partition should get no files for an abort. But in a cluster the marker is needed: its commit
+	// proves that no newer leader has a batch, and it keeps later leaders from admitting one.
+	isAlone := c.config.Logs.Dir.Identity().MemberID == 0
+	end.OnlyIfOpen = isAlone && !end.Commit && !log.HasWAL()
 	return log.Mark(end)
 }
 
