@@ -31,6 +31,9 @@ const (
 // OpenReplica opens the replica with that raft id. It does not start the group.
 func (h *Host) OpenReplica(s logs.Slot, id uint64, presence Presence) (*Replica, error) {
 	at := locate(h.Dir, s, id)
+	if err := h.Dir.CheckLink(at); err != nil {
+		return nil, err
+	}
 	p := &Replica{host: h, command: s.Log}
 	env := h.Env
 	env.Annex = func(lsn wal.LSN) []byte { return p.Group.HistoryUpTo(uint64(lsn)) }

@@ -83,6 +83,7 @@ func (p *local) orBroken(err error) partition.Managed {
 	if err == nil {
 		return p
 	}
+	err = cmp.Or(p.server.dir.CheckLink(p.Location), err)
 	p.server.dir.Logger.Error("a partition cannot be opened; the others are served", "error", err)
 	return partition.Broken{Cause: err, Lead: p.leader}
 }
