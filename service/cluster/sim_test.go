@@ -106,6 +106,7 @@ var simKinds = []string{
 	"diverged records", "assignments", "cancellations", "rebalances", "drains", "factors set", "replicas removed", "balanced ends",
 	"racks lost in a move", "bits flipped", "segments lost", "directories lost", "damage found", "damage undone", "uncovered partitions",
 	"lags", "changes of voters", "vital racks named", "fileless replicas checked",
+	"fileless replicas of later members checked", "fileless replicas of a single server checked",
 }
 
 func TestSimulation(t *testing.T) {

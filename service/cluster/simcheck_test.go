@@ -191,6 +191,7 @@ func (v *view) update(b engine.Bounds) {
 	if other, ok := v.leaders[leader.Epoch]; !ok {
 		v.leaders[leader.Epoch] = v.process.name
 		s.note("elections", v, leader.Epoch)
+		v.checkFilelessLeader(leader.Epoch)
 	} else if other != v.process.name {
 		s.check(false, "two leaders: %v and %s in epoch %d", v, other, leader.Epoch)
 	}

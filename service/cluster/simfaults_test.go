@@ -54,7 +54,7 @@ type simPlan struct {
 	meta            bool   // clients create and delete logs, and commit offsets
 	groups          int    // consumer groups with all kinds of changes
 	width           uint32 // the partitions that the other logs get in the end; 0 means one
-	fileless        bool   // all first replicas begin without files
+	fileless        bool   // all partitions begin without files, except in a move
 
 	transactors   int // transactional ids; if there are any, the run has other clients
 	abortsOften   bool

@@ -69,6 +69,7 @@ func newSim(seed uint64, trace io.Writer) *sim {
 	s := &sim{Rand: rand.New(rand.NewPCG(seed, 0)), trace: trace, counts: map[string]int{}, began: time.Now()}
 	s.cuts, s.ledger, s.plan = map[[2]*simServer]time.Duration{}, newLedger(), s.drawPlan()
 	s.plan.fileless = seed%3 == 0
+	s.plan.inPlace = s.plan.inPlace || seed%12 == 0 // so a single server has fileless partitions more often
 	s.turns.knock = make(chan struct{}, 1)
 	if s.feature = featureOf(seed); s.feature.adjust != nil {
 		s.feature.adjust(s)

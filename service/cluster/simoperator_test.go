@@ -90,7 +90,7 @@ func (a *actor) eventually(goal string, try func() error) {
 func (a *actor) beginMainLog(factor int) {
 	a.wishFactor(factor)
 	a.eventually("create the log", func() error { return a.createOnce(mainLog, a.mainConfig(factor)) })
-	a.startClients()
+	a.startClientsSoon()
 }
 
 func (a *actor) mainConfig(factor int) *pb.LogConfig {

@@ -330,7 +330,7 @@ func (server *simServer) copies() (names []string) {
 			names = append(names, fmt.Sprint(n))
 		}
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, votesFile) })
+	return slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, votesFile) || strings.HasPrefix(name, listFile) })
 }
 
 // copyDir returns the directory of a replica of the main log.

@@ -48,7 +48,7 @@ func (e *Engine) useLevel(level rosters.Level) error {
 			return err
 		}
 	}
-	return storage.Translate(storage.MetaName, e.dir.RaiseLevel(uint32(level)))
+	return storage.Translate(storage.MetaName, e.dir.RaiseLevel(uint32(level), level.String()))
 }
 
 // CommitOffsets stores all of the offsets or none, and returns once that is durable. Concurrent

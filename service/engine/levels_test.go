@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"syscall"
 	"testing"
@@ -256,4 +257,24 @@ func TestModernMembersAndTheIDsOfLogsSurviveABootstrapAndATakeover(t *testing.T)
 		requireReason(t, reason.Unsupported, f.tryAdd(f.spare(waltest.New(512)).outdate()))
 		b.change("bob")
 	})
+}
+
+func TestEachRiseOfTheFormatIsLoggedOnce(t *testing.T) {
+	for cause, raise := range map[string]func(*rig){
+		"empty partitions without files": func(r *rig) { r.addWideLogs() },
+		"the first use of transactions":  func(r *rig) { r.app("x") },
+		"group.protocol=consumer":        func(r *rig) { require.NoError(r.t, UseModernGroups(r.Engine)) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var lines strings.Builder
+			d := waltest.New(512)
+			r := start(t, Options{Dir: "data", Disk: diskOf(d), Logger: slog.New(slog.NewTextHandler(&lines, nil))}, small())
+			raise(r)
+			r.restart()
+			r.app("y")
+			require.NoError(t, r.Close())
+			require.Equal(t, 1, strings.Count(lines.String(), "raised the format"))
+			require.Regexp(t, "older versions than 227d60c6 no longer open it.* from=3 to=5 .*"+cause, lines.String())
+		})
+	}
 }

@@ -380,7 +380,7 @@ func TestFilelessPartitionsFoundAClusterInsideTheReserve(t *testing.T) {
 		r.options.Name = "a"
 		r.options.Cluster = &Cluster{Network: link{newFleet(t), "a"}, PeerAddress: "a", ClientAddress: "http://a", Bootstrap: true}
 		r.restart()
-		require.Len(t, r.names(dirOfA), filelessFrom+1)
+		require.Equal(t, []string{"fileless", "votes-0"}, r.names(dirOfA))
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/engine/internal/single"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
+	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -26,7 +27,7 @@ func prepareDirectory(dir *storage.Dir, o peers.Options) (dirLock *wal.Log, err 
 		return nil, err
 	}
 	if o.Bootstrap {
-		err = server.MakeAllFiles()
+		err = checkRoomToFound(dir, server)
 	}
 	if err == nil {
 		err = server.Release(o.Bootstrap && !o.SkipScan)
@@ -54,6 +55,16 @@ func resumeMember(dir *storage.Dir) error {
 		return err
 	}
 	return dir.AdviseMember(dir.OpenJournal())
+}
+
+// checkRoomToFound refuses a disk on which the member could not open its replicas. There is no way back after foundCluster.
+func checkRoomToFound(dir *storage.Dir, server *single.Server) error {
+	withFiles, fileless := server.CountPartitions()
+	if err := dir.Space.MayCreate(withFiles, fileless); err != nil {
+		return reason.New(reason.NoSpace, "%s has too little room to found a cluster with %d partitions, and stays that of a single server: "+
+			"start it without --bootstrap and --peer-listen, and trim or delete a log", dir.Path, withFiles+fileless)
+	}
+	return nil
 }
 
 func foundCluster(dir *storage.Dir) error {

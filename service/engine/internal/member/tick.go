@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/engine/internal/replica"
 	"github.com/tidemark/tidemark/service/engine/raft"
@@ -85,7 +86,7 @@ func (m *Member) regainRoom() {
 func (m *Member) raiseLevelIfDue() {
 	roster, _ := m.Peers.Roster()
 	if roster.GetLevel() > m.Dir.Identity().Level {
-		m.GoIfIdle(&m.raisingLevel, func() { m.Dir.RaiseLevel(roster.Level) })
+		m.GoIfIdle(&m.raisingLevel, func() { m.Dir.RaiseLevel(roster.Level, rosters.Level(roster.Level).String()) })
 	}
 }
 

@@ -35,7 +35,7 @@ func (p *Log) checkpoint() error {
 		return err
 	}
 	if s.Producers.HasOwners() {
-		if err := p.env.Dir.RaiseFormat(); err != nil {
+		if err := p.env.Dir.RaiseFormat("a producer has an owner, since its client has authenticated"); err != nil {
 			return err
 		}
 	}

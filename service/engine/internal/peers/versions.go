@@ -76,3 +76,20 @@ func (t *Table) AllHaveOwners(r *pb.Roster) bool {
 		return p.Id != t.Self().Id && !gone && !hello.GetOwners()
 	})
 }
+
+// OthersAreRaised reports whether some other member has raised its format, and none was last heard with an older version.
+func (t *Table) OthersAreRaised() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	someIsRaised := false
+	for _, c := range t.mu.contacts {
+		if c.heard == nil || c.gone {
+			continue
+		}
+		if !c.heard.Owners {
+			return false
+		}
+		someIsRaised = someIsRaised || c.heard.Raised
+	}
+	return someIsRaised
+}

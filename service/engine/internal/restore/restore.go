@@ -170,7 +170,7 @@ func (r *restoring) write(ctx context.Context, point *backup.Point) (err error) 
 		return err
 	}
 	r.plan()
-	if err := r.each((*target).open); err != nil {
+	if err := r.each((*target).begin); err != nil {
 		return err
 	}
 	for piece, err := range point.Pieces(ctx) {
@@ -186,6 +186,9 @@ func (r *restoring) write(ctx context.Context, point *backup.Point) (err error) 
 	} else if err := r.each(func(t *target) error { return t.finish(r.point.TimeMs) }); err != nil {
 		return err
 	}
+	if err := r.listFileless(); err != nil {
+		return err
+	}
 	r.settleCatalog()
 	for _, t := range r.targets { // one at a time, since a compaction takes much memory
 		if err := t.fit(ctx, time.UnixMilli(r.point.TimeMs)); err != nil {
@@ -193,7 +196,7 @@ func (r *restoring) write(ctx context.Context, point *backup.Point) (err error) 
 		}
 	}
 	if r.catalog.Transactors != nil {
-		if err := r.dir.RaiseLevel(uint32(rosters.Transactions)); err != nil {
+		if err := r.dir.RaiseLevel(uint32(rosters.Transactions), rosters.Transactions.String()); err != nil {
 			return storage.Translate(r.Dir, err)
 		}
 	}
@@ -234,6 +237,7 @@ func (r *restoring) addTargets(c *pb.LogCommand, positions map[backup.Partition]
 	for n := range c.Config.Partitions {
 		if key := (backup.Partition{Log: c.LogId, N: n}); r.targets[key] == nil {
 			r.targets[key] = newTarget(r.dir, &r.writes, c, n, positions[key], r.decided)
+			r.targets[key].mayBeFileless = r.isSourceRaised() && r.dir.IsWorthFileless(int(c.Config.Partitions))
 		}
 	}
 }

@@ -35,6 +35,8 @@ type target struct {
 	log    *pb.LogCommand
 	at     *pb.BackupPosition // in the point; nil: the partition is newer
 
+	mayBeFileless bool // if it is empty
+
 	wal           *wal.Log // nil before the first write
 	lsn           wal.LSN  // of the next entry
 	next          uint64   // offset
@@ -188,6 +190,9 @@ func (t *target) open() (err error) {
 
 // finish ends the open transactions, sets the start offset, and saves the producers. If the partition has no entry, its trim gets the time now.
 func (t *target) finish(now int64) error {
+	if t.staysFileless() {
+		return nil
+	}
 	if err := t.open(); err != nil || t.next == 0 {
 		return err
 	}

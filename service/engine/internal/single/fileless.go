@@ -4,8 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
@@ -19,7 +17,7 @@ import (
 // addPartitions opens the partitions that a log lacks. undo closes them, also after an error.
 func (s *Server) addPartitions(c *pb.LogCommand) (undo func(cause error), err error) {
 	slots := s.logs.Closed(c)
-	atOnce := len(slots) <= storage.MostMadeAtOnce || s.dir.Journal() == nil // the list needs a disk, and the newest format
+	atOnce := !s.dir.IsWorthFileless(len(slots))
 	if !atOnce {
 		if err := s.listFileless(c, slots); err != nil {
 			return func(error) {}, err
@@ -141,18 +139,14 @@ func (p *local) awaitFirst(ctx context.Context) error {
 	}
 }
 
-// MakeAllFiles prepares the directory for a member, which keeps its votes in the files of each partition.
-// It may use the reserve. No append may run.
-func (s *Server) MakeAllFiles() error {
-	var workers errgroup.Group
-	workers.SetLimit(cap(s.turns))
-	for _, managed := range s.logs.All() {
-		if p, ok := managed.(*opening); ok {
-			managed = p.await()
-		}
-		if p, ok := managed.(*local); ok && !p.HasWAL() {
-			workers.Go(p.makeFilesInTurn)
+// CountPartitions returns the numbers of the partitions with and without files. It waits until all are open.
+func (s *Server) CountPartitions() (withFiles, fileless int) {
+	for _, p := range s.logs.All() {
+		if log, err := p.Opened(); err == nil && !log.HasWAL() {
+			fileless++
+		} else {
+			withFiles++
 		}
 	}
-	return workers.Wait()
+	return withFiles, fileless
 }

@@ -163,7 +163,7 @@ func (f *Fileless) Add(partitions []int) error {
 
 // makeFilelessDir makes the directory of a log with fileless partitions, durably.
 func (d *Dir) makeFilelessDir(logID uint64) error {
-	if err := d.RaiseFormat(); err != nil {
+	if err := d.RaiseFormat(fmt.Sprintf("the log with the id %d has empty partitions without files", logID)); err != nil {
 		return err
 	}
 	if err := d.disk.Files.MkdirAll(d.LogDir(logID), dirPerm); err != nil {

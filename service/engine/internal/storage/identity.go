@@ -80,12 +80,16 @@ func (d *Dir) SaveIdentity(id Identity) error {
 	if d.journal != nil && (d.Identity().IsRaised() || id.Level > 0) {
 		id.Format += withOwners
 	}
-	return d.writeIdentity(id)
+	cause := "the directory has got a journal"
+	if id.MemberID != d.Identity().MemberID {
+		cause = "the server has become a member of a cluster"
+	}
+	return d.writeIdentity(id, cause)
 }
 
 // RaiseFormat comes before a checkpoint gets producers with owners, and before a partition is fileless. An older
-// version would mix up those producers, and take that partition for lost.
-func (d *Dir) RaiseFormat() error {
+// version would mix up those producers, and take that partition for lost. The cause is for the server's log.
+func (d *Dir) RaiseFormat(cause string) error {
 	d.saving.Lock()
 	defer d.saving.Unlock()
 	id := *d.Identity()
@@ -93,12 +97,12 @@ func (d *Dir) RaiseFormat() error {
 		return nil
 	}
 	id.Format += withOwners
-	return d.writeIdentity(id)
+	return d.writeIdentity(id, cause)
 }
 
 // RaiseLevel notes, durably, that the meta log may have the commands of a level of package rosters. It also raises
 // the format, since an older version would stop at them. A directory without a journal gets that format with its migration.
-func (d *Dir) RaiseLevel(level uint32) error {
+func (d *Dir) RaiseLevel(level uint32, feature string) error {
 	if d.Identity().Level >= level {
 		return nil
 	}
@@ -109,16 +113,31 @@ func (d *Dir) RaiseLevel(level uint32) error {
 	if id.HasJournal() && !id.IsRaised() {
 		id.Format += withOwners
 	}
-	return d.Space.Ballast.Lend(ForMaintenance, func() error { return d.writeIdentity(id) })
+	return d.Space.Ballast.Lend(ForMaintenance, func() error { return d.writeIdentity(id, "the first use of "+feature) })
 }
 
-func (d *Dir) writeIdentity(id Identity) error {
+// writeIdentity replaces server.json. If that raises the format, it logs the cause. Requires saving.
+func (d *Dir) writeIdentity(id Identity, cause string) error {
 	data, _ := json.Marshal(id) // it has only numbers and strings
-	err := d.Replace(filepath.Join(d.Path, identityFile), append(data, '\n'))
-	if err == nil {
-		d.identity.Store(&id)
+	if err := d.Replace(filepath.Join(d.Path, identityFile), append(data, '\n')); err != nil {
+		return err
 	}
-	return err
+	old := d.identity.Swap(&id)
+	if old.Format != 0 && id.Format > old.Format {
+		d.Logger.Info(describeRise(*old, id), "from", old.Format, "to", id.Format, "cause", cause)
+	}
+	return nil
+}
+
+// describeRise says what a new format means for the way back.
+func describeRise(old, id Identity) string {
+	switch {
+	case id.HasJournal() && !old.HasJournal():
+		return "migrated the data directory; older versions no longer open it"
+	case id.IsRaised() && !old.IsRaised():
+		return "raised the format of the data directory; older versions than 227d60c6 no longer open it"
+	}
+	return "raised the format of the data directory; a single server no longer opens it"
 }
 
 // CheckName refuses a directory that was used under another name.

@@ -70,11 +70,7 @@ func (d *Dir) migrate(id Identity) error {
 	if err := d.openJournal(false); err != nil {
 		return err
 	}
-	if err := d.SaveIdentity(id); err != nil { // the commit point
-		return err
-	}
-	d.Logger.Info("migrated the data directory; older versions no longer open it", "from", id.Format, "to", d.Identity().Format)
-	return nil
+	return d.SaveIdentity(id) // the commit point
 }
 
 func (d *Dir) openJournal(mustExist bool) (err error) {

@@ -223,15 +223,18 @@ func (s *Space) Size() (free, total int64) {
 	return free, total
 }
 
-// MayCreate returns an error if the files of n new partitions would fill the disk of a member.
-func (s *Space) MayCreate(n int) error {
-	if g, known := s.Gauge(); known && g.Free+s.Ballast.Missing()-g.Floor < int64(n)*NewPartitionSize {
+// MayCreate returns an error if so many new replicas with and without files would fill the disk of a member.
+func (s *Space) MayCreate(withFiles, fileless int) error {
+	size := int64(withFiles)*NewPartitionSize + int64(fileless)*filelessSize
+	if g, known := s.Gauge(); known && g.Free+s.Ballast.Missing()-g.Floor < size {
 		return fmt.Errorf("%w: trim or delete a log", syscall.ENOSPC)
 	}
 	return nil
 }
 
 const NewPartitionSize = 32 << 10 // bytes: its directories, FRONT and its first segment
+
+const filelessSize = 512 // bytes: both copies of a new replica's state in a vote file
 
 // MayCopy reports whether a file of that size leaves the reserve free.
 func (s *Space) MayCopy(size int64) bool {

@@ -2180,7 +2180,7 @@ type Status struct {
 	Leaderless  uint32                 `protobuf:"varint,11,opt,name=leaderless,proto3" json:"leaderless,omitempty"`            // partitions without a leader
 	Moves       uint32                 `protobuf:"varint,12,opt,name=moves,proto3" json:"moves,omitempty"`                      // partitions that move, wait to move, or are being repaired
 	// Facts that leave the health good: the racks whose loss would stop something, replicas that differ
-	// from a setting, and the members that moves wait for.
+	// from a setting, the members that moves wait for, and limits that are near.
 	Notices       []string `protobuf:"bytes,13,rep,name=notices,proto3" json:"notices,omitempty"`
 	MetaVoters    uint32   `protobuf:"varint,14,opt,name=meta_voters,json=metaVoters,proto3" json:"meta_voters,omitempty"` // the number of voters that should vote in the meta log
 	unknownFields protoimpl.UnknownFields

@@ -151,6 +151,7 @@ type Hello struct {
 	Leads          *Leads  `protobuf:"bytes,33,opt,name=leads,proto3" json:"leads,omitempty"`
 	Keys           *KeyIds `protobuf:"bytes,34,opt,name=keys,proto3" json:"keys,omitempty"`      // absent if the sender's version does not tell
 	Owners         bool    `protobuf:"varint,40,opt,name=owners,proto3" json:"owners,omitempty"` // the sender reads entries that have an owner
+	Raised         bool    `protobuf:"varint,41,opt,name=raised,proto3" json:"raised,omitempty"` // the sender's directory has the format 6, or a newer one
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -335,6 +336,13 @@ func (x *Hello) GetKeys() *KeyIds {
 func (x *Hello) GetOwners() bool {
 	if x != nil {
 		return x.Owners
+	}
+	return false
+}
+
+func (x *Hello) GetRaised() bool {
+	if x != nil {
+		return x.Raised
 	}
 	return false
 }
@@ -1793,7 +1801,7 @@ var File_commitlog_v1_peer_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x19commitlog/v1/backup.proto\x1a\x16commitlog/v1/log.proto\x1a\x18commitlog/v1/state.proto\"\xb5\x05\n" +
+	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x19commitlog/v1/backup.proto\x1a\x16commitlog/v1/log.proto\x1a\x18commitlog/v1/state.proto\"\xcd\x05\n" +
 	"\x05Hello\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12&\n" +
@@ -1820,7 +1828,8 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\x06places\x18  \x01(\bR\x06places\x12)\n" +
 	"\x05leads\x18! \x01(\v2\x13.commitlog.v1.LeadsR\x05leads\x12(\n" +
 	"\x04keys\x18\" \x01(\v2\x14.commitlog.v1.KeyIdsR\x04keys\x12\x16\n" +
-	"\x06owners\x18( \x01(\bR\x06owners\"\x1a\n" +
+	"\x06owners\x18( \x01(\bR\x06owners\x12\x16\n" +
+	"\x06raised\x18) \x01(\bR\x06raised\"\x1a\n" +
 	"\x06KeyIds\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\aR\x03ids\"\xee\x01\n" +
 	"\x05Leads\x12\x16\n" +

@@ -751,8 +751,9 @@ type Founding struct {
 	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"` // of the meta log, after the command that has made the partition
 	Voters        []uint64               `protobuf:"varint,2,rep,packed,name=voters,proto3" json:"voters,omitempty"`
 	Incarnation   uint32                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Placed        bool                   `protobuf:"varint,4,opt,name=placed,proto3" json:"placed,omitempty"`   // only the voters had the partition
-	Turn          *uint32                `protobuf:"varint,5,opt,name=turn,proto3,oneof" json:"turn,omitempty"` // otherwise voter (turn + partition) of the roster should lead; absent: the id of the log
+	Placed        bool                   `protobuf:"varint,4,opt,name=placed,proto3" json:"placed,omitempty"`     // only the voters had the partition
+	Turn          *uint32                `protobuf:"varint,5,opt,name=turn,proto3,oneof" json:"turn,omitempty"`   // otherwise voter (turn + partition) of the roster should lead; absent: the id of the log
+	Fileless      bool                   `protobuf:"varint,6,opt,name=fileless,proto3" json:"fileless,omitempty"` // the members have agreed to raise their formats, so its replicas may begin without files
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -820,6 +821,13 @@ func (x *Founding) GetTurn() uint32 {
 		return *x.Turn
 	}
 	return 0
+}
+
+func (x *Founding) GetFileless() bool {
+	if x != nil {
+		return x.Fileless
+	}
+	return false
 }
 
 type NamedProducer struct {
@@ -3305,13 +3313,14 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\aRestore\x12\x1f\n" +
 	"\vfirst_epoch\x18\x01 \x01(\x05R\n" +
 	"firstEpoch\x12\x12\n" +
-	"\x04ends\x18\x02 \x03(\x04R\x04ends\"\x98\x01\n" +
+	"\x04ends\x18\x02 \x03(\x04R\x04ends\"\xb4\x01\n" +
 	"\bFounding\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x16\n" +
 	"\x06voters\x18\x02 \x03(\x04R\x06voters\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\rR\vincarnation\x12\x16\n" +
 	"\x06placed\x18\x04 \x01(\bR\x06placed\x12\x17\n" +
-	"\x04turn\x18\x05 \x01(\rH\x00R\x04turn\x88\x01\x01B\a\n" +
+	"\x04turn\x18\x05 \x01(\rH\x00R\x04turn\x88\x01\x01\x12\x1a\n" +
+	"\bfileless\x18\x06 \x01(\bR\bfilelessB\a\n" +
 	"\x05_turn\"d\n" +
 	"\rNamedProducer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/replica"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -55,6 +56,33 @@ func (d *Decider) takeRoom(name string, config *pb.LogConfig) error {
 		return nil
 	}
 	return d.host.Dir.Space.Take("log "+name, int64(want-have)*storage.NewPartitionSize, config)
+}
+
+// checkRoomToMove refuses more placed partitions without files, if those of this member would then not fit on an equal
+// disk. A move gives each of them files, and the replacement of a member moves them all.
+func (d *Decider) checkRoomToMove(log *pb.LogCommand, firstNew int) error {
+	gauge, known := d.host.Dir.Space.Gauge()
+	if !known || len(log.Placements) == 0 || log.Config.IgnoreReserve {
+		return nil
+	}
+	var fileless int64
+	for _, p := range log.Placements[min(firstNew, len(log.Placements)):] {
+		if slices.Contains(p.Replicas, d.host.Peers.Self().Id) {
+			fileless++
+		}
+	}
+	for _, other := range d.set.All() {
+		for n, p := range logset.PartitionsOf(other) {
+			if own, runs := p.(*replica.Replica); runs && own.IsFileless() && logset.SlotOf(other, n).IsPlaced() {
+				fileless++
+			}
+		}
+	}
+	if fit := max(0, gauge.Spare()) / storage.NewPartitionSize; fileless > fit {
+		return reason.New(reason.NoSpace, "log %s: member %s would have %d empty partitions with a replication factor, and a disk like its own "+
+			"has room to move %d; use fewer partitions, or delete a log", log.Log, d.host.Dir.Name, fileless, fit)
+	}
+	return nil
 }
 
 // censusFor measures the partitions of a log if its new settings may move them. Otherwise the census is empty.
@@ -114,6 +142,14 @@ func (d *Decider) place(c *catalog.Catalog, log *pb.LogCommand, metaGroup *pb.Se
 	e := d.Editor(c, census)
 	if err := e.PlaceLog(log, d.firstVoters(c.Roster, metaGroup), assigned); err != nil {
 		return err
+	}
+	if d.host.Dir.IsWorthFileless(int(added)) && d.versions.AllHaveOwners(c.Roster) {
+		for _, founding := range log.Foundings[have:] {
+			founding.Fileless = true
+		}
+		if err := d.checkRoomToMove(log, have); err != nil {
+			return err
+		}
 	}
 	return cmp.Or(d.set.CheckVersions(log), c.Logs.CheckSize(log), d.host.Peers.CheckFit(log, int(added), int(total)))
 }

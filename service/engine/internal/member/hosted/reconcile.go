@@ -162,37 +162,21 @@ func (g *Groups) openMissing(view logs.View, made uint64) (opened, created []*re
 	if err != nil || len(toCreate) == 0 {
 		return opened, nil, err
 	}
-	if err := g.host.Dir.Space.MayCreate(len(toCreate)); err != nil {
+	presences, err := g.presencesOfNew(toCreate)
+	if err != nil {
 		return opened, nil, err
 	}
-	presence := g.presenceOfNew(toCreate)
+	if err := g.checkRoom(presences); err != nil {
+		return opened, nil, err
+	}
 	created, undo, err := g.open.Open(toCreate, func(s logs.Slot) (*replica.Replica, error) {
-		return g.openReplica(s, presence(s))
+		return g.openReplica(s, presences[s.Group()])
 	})
 	if err != nil {
 		undo(storage.ErrStopping)
 		return opened, nil, err
 	}
 	return opened, created, nil
-}
-
-// presenceOfNew says which new replicas begin without files. Only the first voters of a partition do, since a later
-// replica is likely to get records at once. During an upgrade none does, so that the member can still go back.
-func (g *Groups) presenceOfNew(slots []logs.Slot) func(logs.Slot) replica.Presence {
-	roster, _ := g.host.Peers.Roster()
-	mayRaise := g.host.Dir.Identity().IsRaised() || roster != nil && g.host.Peers.AllHaveOwners(roster)
-	counts := map[uint64]int{}
-	for _, s := range slots {
-		counts[s.Log.LogId]++
-	}
-	return func(s logs.Slot) replica.Presence {
-		id := g.assignedID(s)
-		isFirst := raft.GenerationOf(id) == 0 && slices.Contains(s.Founding().Voters, id)
-		if mayRaise && isFirst && g.host.Dir.IsWorthFileless(counts[s.Log.LogId]) {
-			return replica.MayBeFileless
-		}
-		return replica.MayCreate
-	}
 }
 
 // openReplica returns nil and no error for a damaged replica, since the others go on without it.
