@@ -48,6 +48,7 @@ func TestSingleServerNamesALinkToAMissingDisk(t *testing.T) {
 	r := onFiles(t, small())
 	target := r.moveAway(r.path(".."))
 	require.NoError(t, os.Rename(target, target+" unmounted"))
+	require.Contains(t, r.verifyPartition(0).Findings[0].Advice, "Mount its disk")
 	var lines bytes.Buffer
 	r.options.Logger = slog.New(slog.NewTextHandler(&lines, nil))
 	r.open()

@@ -129,6 +129,10 @@ type partitionCheck struct {
 
 // run fills in the report. It returns only errors of ctx and of visit.
 func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entry) error) (err error) {
+	if problem, advice := c.store.LinkFlaw(c.Location); problem != "" {
+		c.report.add(Finding{Verdict: Damaged, Problem: problem, Advice: advice + "."})
+		return nil
+	}
 	if c.directory.checkNotAwaited(&c.report, c.Location) && c.store.LacksFiles(c.Location) {
 		return nil
 	}

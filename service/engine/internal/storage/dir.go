@@ -61,7 +61,8 @@ type Dir struct {
 	identity atomic.Pointer[Identity]
 	saving   gate.Mutex // is held while server.json changes
 
-	restoring bool // BeginRestore has marked it
+	restoring    bool // BeginRestore has marked it
+	mayHaveLinks bool // it is on the file system of the operating system
 }
 
 // New changes no file. Call Claim or ReadIdentity next.
@@ -70,6 +71,7 @@ func New(o Options) *Dir {
 	if o.Memory <= 0 {
 		d.disk = cmp.Or(o.Disk, osDisk())
 		d.store = d.disk
+		d.mayHaveLinks = o.Disk == nil
 	}
 	d.EmptyLog = sync.OnceValues(openEmptyLog)
 	d.fileless.byID = map[uint64]*Fileless{}

@@ -53,7 +53,9 @@ type Outside struct {
 func Inspect(base wal.FS, path, name string, codec *wal.Codec) Outside {
 	o, disk := journal.NewOutside(base), osDisk()
 	disk.Logs = o.FS()
-	return Outside{New(Options{Path: path, Name: name, Codec: codec, Disk: disk}), o}
+	d := New(Options{Path: path, Name: name, Codec: codec, Disk: disk})
+	d.mayHaveLinks = true
+	return Outside{d, o}
 }
 
 func (o Outside) Close() error { return o.Outside.Close() }

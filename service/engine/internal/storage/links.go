@@ -14,12 +14,9 @@ import (
 
 // An operator may move the directory of a log or a partition to another disk, and leave a symbolic link in its place.
 
-// mayHaveLinks reports whether the directory is on the file system of the operating system.
-func (d *Dir) mayHaveLinks() bool { return d.Memory <= 0 && d.Options.Disk == nil }
-
 // linkAt returns the target of a symbolic link, or "" if path is none.
 func (d *Dir) linkAt(path string) (target string, isAbsent bool) {
-	if !d.mayHaveLinks() {
+	if !d.mayHaveLinks {
 		return "", false
 	}
 	target, err := os.Readlink(path)
@@ -30,19 +27,33 @@ func (d *Dir) linkAt(path string) (target string, isAbsent bool) {
 	return target, errors.Is(err, fs.ErrNotExist)
 }
 
-// CheckLink returns an error if the directory of a log is a link to nothing. Its disk may only be unmounted.
-// So a member must not take that for damage: a repair would give up the replicas, and could make no new ones there.
-func (d *Dir) CheckLink(at Location) error {
+// LinkFlaw describes the directory of a log if it is a link to nothing. Its disk may only be unmounted. Otherwise problem is empty.
+func (d *Dir) LinkFlaw(at Location) (problem, advice string) {
 	dir := d.LogDir(at.logID)
 	target, isAbsent := d.linkAt(dir)
 	if !isAbsent {
+		return "", ""
+	}
+	ifLost := "restore a backup, or delete the log"
+	if d.Identity().MemberID != 0 {
+		ifLost = "remove the link: the member then copies the log from the others"
+	}
+	return fmt.Sprintf("%s is a link to %s, which is missing", dir, target),
+		"Mount its disk, and start the server again. If that disk is lost, " + ifLost
+}
+
+// CheckLink returns the LinkFlaw as an error. A member must not take it for damage: a repair would give up
+// the replicas, and could make no new ones there.
+func (d *Dir) CheckLink(at Location) error {
+	problem, advice := d.LinkFlaw(at)
+	if problem == "" {
 		return nil
 	}
-	problem := fmt.Sprintf("%s: %s is a link to %s, which is missing; mount its disk, and start the server again", at.Name, dir, target)
-	if d.Identity().MemberID == 0 {
-		return reason.New(reason.Corrupt, "%s. If that disk is lost, restore a backup, or delete the log", problem)
+	why := reason.Corrupt
+	if d.Identity().MemberID != 0 {
+		why = reason.Failed
 	}
-	return reason.New(reason.Failed, "%s. If that disk is lost, remove the link: the member then copies the log from the others", problem)
+	return reason.New(why, "%s: %s. %s", at.Name, problem, advice)
 }
 
 // madeInLog matches the names that a server makes in the directory of a log.
@@ -51,7 +62,7 @@ var madeInLog = regexp.MustCompile(`^(\d+(\.\d+)?(\.damaged|\.promotion\d+\.kept
 // removeBehindLinks removes the files of a deleted log that Remove would leave, since it follows no link.
 // The target of a link may be the top of a disk. So it stays, and so do the files of others in it.
 func (d *Dir) removeBehindLinks(logDir string) error {
-	if !d.mayHaveLinks() {
+	if !d.mayHaveLinks {
 		return nil
 	}
 	isLinked := d.followLink(logDir)
