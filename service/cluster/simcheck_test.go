@@ -183,6 +183,9 @@ func (v *view) update(b engine.Bounds) {
 		v.read(v.end(), b.HighWatermark)
 	}
 	leader := v.Leader()
+	if leader.Here && !v.leads {
+		v.checkFilelessLeader(leader.Epoch)
+	}
 	if v.leads = leader.Here; !v.leads {
 		return
 	} else if s.plan.shifts {
@@ -191,7 +194,6 @@ func (v *view) update(b engine.Bounds) {
 	if other, ok := v.leaders[leader.Epoch]; !ok {
 		v.leaders[leader.Epoch] = v.process.name
 		s.note("elections", v, leader.Epoch)
-		v.checkFilelessLeader(leader.Epoch)
 	} else if other != v.process.name {
 		s.check(false, "two leaders: %v and %s in epoch %d", v, other, leader.Epoch)
 	}
