@@ -90,10 +90,10 @@ func TestOlderCopyOfALogIsNotWholeWhileTheJournalHasItsRecords(t *testing.T) {
 				require.NoError(t, os.RemoveAll(r.path("..")))
 				require.NoError(t, os.CopyFS(r.path(".."), os.DirFS(older)))
 				for range 2 { // a start must not use the proof up
-					require.Equal(t, Damaged, r.verifyPartition(0).Verdict)
+					require.Equal(t, Damaged, r.verifyPartition(0).Verdict, "an older copy passes for whole")
 					r.open()
 					_, err := r.a().Bounds()
-					requireReason(t, reason.Corrupt, err)
+					require.Equal(t, reason.Corrupt, reason.Of(err), "an older copy passes for whole")
 					r.Close() // it reports the records that the journal keeps
 				}
 			})

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/internal/sample"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -264,4 +265,12 @@ func TestLostLogOfARestoreGetsItsAdviceOnce(t *testing.T) {
 	require.Contains(t, out, "Log wide, in the partitions 0 to 31, is damaged")
 	require.Equal(t, 1, strings.Count(out, "To do"))
 	require.NotRegexp(t, "list of empty|rebuild", out, "the restore has given partition 3 a record")
+}
+
+func TestBackupDoesNotClaimRecordsThatAGroupMayHaveRead(t *testing.T) {
+	s := connect(t)
+	require.NoError(t, s.Engine.CommitOffsets("g", []*pb.GroupOffset{{Log: "default", Offset: 7}}))
+	got := tidemark("backup", filepath.Join(t.TempDir(), "store"))
+	require.Contains(t, got.stderr, `group "g" has committed offset 7`)
+	require.Contains(t, got.stdout, "The server may have lost records")
 }

@@ -101,6 +101,7 @@ func (w *Writer) run(ctx context.Context, store archive.Store, now time.Time, r 
 
 // copy stores the pieces of one run.
 func (w *Writer) copy(ctx context.Context, req *pb.ReadBackupRequest, r *Result) error {
+	warned := false // add resets r for a new series
 	for {
 		piece, err := w.Read(ctx, req)
 		if mayBeOnePartition(err) && !req.Skip {
@@ -113,10 +114,11 @@ func (w *Writer) copy(ctx context.Context, req *pb.ReadBackupRequest, r *Result)
 		}
 		for _, problem := range piece.Problems {
 			w.Warn("the backup lacks records: " + problem)
-			r.Warned = true
 		}
+		warned = warned || len(piece.Problems) > 0
 		if len(piece.Cursor) == 0 {
 			r.AsOf, r.Series, r.Incomplete = time.UnixMilli(piece.AsOfMs).UTC(), w.series.id, piece.Incomplete
+			r.Warned = warned
 			w.cluster = w.last.Cursor.GetClusterId()
 			return nil
 		} else if err := w.add(ctx, piece, r); err != nil {
