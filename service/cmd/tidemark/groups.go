@@ -26,7 +26,7 @@ func (*groupsCommand) Help() string {
 		"A group takes about 256 bytes and an offset 32 bytes, plus names, metadata and members. Once all groups together take 16 MiB, " +
 		"the server refuses new ones. Existing groups may grow until the total is 18 MiB, or 20 MiB if they have members. " +
 		"Past the limit, a commit gets TOO_LARGE, and a joining consumer GROUP_MAX_SIZE_REACHED. " +
-		"A group can always move the offsets that it has. \"tidemark status\" warns from 80 % of the 16 MiB on.\n\n" +
+		"A group can always move the offsets that it has. \"tidemark status\" has a notice from 80 % of the 16 MiB on.\n\n" +
 		"A group may have 1,000 members, with 4 MiB of subscriptions and assignments. " +
 		"With group.protocol=consumer, a partition counts 32 bytes. The members of all groups may take 12 MiB, in 10,000 groups. " +
 		"Beyond that, a consumer gets COORDINATOR_NOT_AVAILABLE, and tries again. A session timeout may be from 1 s to 30 minutes."

@@ -159,7 +159,7 @@ type producersCommand struct {
 func (*producersCommand) Help() string {
 	return "A producer with a name, as in \"tidemark append --producer\", ends all earlier producers of that name: they get FENCED. " +
 		"Each principal has its own names. These commands need the action \"cluster\".\n\n" +
-		"A server or a cluster keeps 10,000 names of up to 249 bytes, and warns from 8,000 on. At the limit, a principal with few names " +
+		"A server or a cluster keeps 10,000 names of up to 249 bytes, and has a notice from 8,000 on. At the limit, a principal with few names " +
 		"uses a reserve. Any other new name frees the least recently used names of the principals that have most, 100 at a time. " +
 		"A name stays if its producer has appended in the last seven days, or if its principal has fewer names than the caller. " +
 		"If no name can be freed, the new one gets TOO_LARGE.\n\n" +

@@ -18,7 +18,7 @@ func (*transactionsCommand) Help() string {
 	return "Readers of committed records wait at the first record of an open transaction. " +
 		"These commands need the action \"transaction\" for the transactional id.\n\n" +
 		"An id takes about 160 bytes plus its name, and expires seven days after its last use. Once all ids take 6 MiB, " +
-		"a new one replaces ids that have been idle for an hour, or is refused. \"tidemark status\" warns from 80 % on."
+		"a new one replaces ids that have been idle for an hour, or is refused. \"tidemark status\" has a notice once the other ids take 80 %."
 }
 
 type listTransactionsCommand struct {
