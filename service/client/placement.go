@@ -11,6 +11,7 @@ type (
 	RebalanceRequest = pb.RebalanceRequest
 	MoveList         = pb.MoveList
 	Move             = pb.Move
+	Cancelled        = pb.Cancelled
 )
 
 // Rebalance spreads the logs that have a replication factor evenly, or drains one member. It returns
@@ -27,7 +28,7 @@ func (c *Client) ListMoves(ctx context.Context) (*MoveList, error) {
 }
 
 // CancelMoves sends the moving partitions back, ends each drain, and returns the moves that are left.
-// Repairs go on, and so do moves away from a removed member.
+// Repairs go on, and so do moves away from a removed member. MoveList.Cancelled is nil if an older server has answered.
 func (c *Client) CancelMoves(ctx context.Context) (*MoveList, error) {
 	return change(ctx, c, anyMember, (*server).CancelMoves, &pb.CancelMovesRequest{})
 }

@@ -36,10 +36,11 @@ func (*rebalanceCommand) Help() string {
 	return "It moves only the partitions of logs with a replication factor. Run it after you have added a member. " +
 		"Appends and reads go on meanwhile. The cluster carries out the plan, also if you stop the command.\n\n" +
 		"It moves as few replicas as it can, until racks, replicas and preferred leaders are even. " +
-		"It first relieves the members that are short of space, and leaves out those that are down. A second rebalance plans from the end of the first.\n\n" +
+		"It first relieves the members that are short of space, and leaves out those that are down. It takes the replicas of learners and drained members away. A second rebalance plans from the end of the first.\n\n" +
 		"A member copies at most 8 partitions at a time. --rate also applies to running moves and to repairs, but not to records that arrive during a move. " +
 		"The sizes in a plan are estimates, so an accepted move may still wait for room.\n\n" +
 		"--cancel stops neither repairs nor the moves away from a removed member. " +
+		"A demoted member stays a learner, and the next rebalance empties it. " +
 		"A new replication factor stays in the settings of its log: repeat \"tidemark logs update\" later, or set the old factor."
 }
 
@@ -51,21 +52,36 @@ func (c *rebalanceCommand) Run(t *tool) error {
 		return errors.New("--rate-only needs --rate, and does not go with --dry-run")
 	}
 	return c.call(func(server *client.Client) error {
-		if c.RateOnly {
+		switch {
+		case c.RateOnly:
 			return c.setRate(t, server)
-		} else if !c.Show && !c.Cancel {
+		case c.Cancel:
+			return cancelMoves(t, server)
+		case !c.Show:
 			return c.rebalance(t, server)
 		}
-		call, head := server.ListMoves, ""
-		if c.Cancel {
-			call, head = server.CancelMoves, "Cancelled the moves and drains. Partitions that have arrived stay where they are.\n\n"
-		}
-		list, err := call(t.ctx)
+		list, err := server.ListMoves(t.ctx)
 		if err != nil {
 			return err
 		}
-		return t.put(list, "%s%s%s", head, moveTable(list), afterwards(list))
+		return t.put(list, "%s", moveTable(list))
 	})
+}
+
+func cancelMoves(t *tool, server *client.Client) error {
+	list, err := server.CancelMoves(t.ctx)
+	if err != nil {
+		return err
+	}
+	return t.put(list, "Cancelled %s. Partitions that have arrived stay where they are.\n\n%s%s",
+		sumOfCancelled(list.Cancelled), moveTable(list), afterwards(list))
+}
+
+func sumOfCancelled(c *client.Cancelled) string {
+	if c == nil { // an older server does not count
+		return "the moves and drains"
+	}
+	return count(uint64(c.Moves), "move") + " and " + count(uint64(c.Drains), "drain")
 }
 
 func (c *rebalanceCommand) setRate(t *tool, server *client.Client) error {

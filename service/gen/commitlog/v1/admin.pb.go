@@ -3079,6 +3079,7 @@ type MoveList struct {
 	Reordered      uint32                 `protobuf:"varint,3,opt,name=reordered,proto3" json:"reordered,omitempty"`                     // in the answer to Rebalance: partitions that only get another preferred leader
 	Notices        []string               `protobuf:"bytes,4,rep,name=notices,proto3" json:"notices,omitempty"`                          // in the answers to Rebalance and CancelMoves: what will be amiss after the moves
 	ChecksRoom     bool                   `protobuf:"varint,5,opt,name=checks_room,json=checksRoom,proto3" json:"checks_room,omitempty"` // false in the answers of older servers, which begin moves that do not fit
+	Cancelled      *Cancelled             `protobuf:"bytes,6,opt,name=cancelled,proto3" json:"cancelled,omitempty"`                      // in the answer to CancelMoves; absent in that of an older server
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -3148,6 +3149,66 @@ func (x *MoveList) GetChecksRoom() bool {
 	return false
 }
 
+func (x *MoveList) GetCancelled() *Cancelled {
+	if x != nil {
+		return x.Cancelled
+	}
+	return nil
+}
+
+// Cancelled counts what a call of CancelMoves has ended.
+type Cancelled struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Moves         uint32                 `protobuf:"varint,1,opt,name=moves,proto3" json:"moves,omitempty"`   // of partitions
+	Drains        uint32                 `protobuf:"varint,2,opt,name=drains,proto3" json:"drains,omitempty"` // of members
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cancelled) Reset() {
+	*x = Cancelled{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cancelled) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cancelled) ProtoMessage() {}
+
+func (x *Cancelled) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cancelled.ProtoReflect.Descriptor instead.
+func (*Cancelled) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *Cancelled) GetMoves() uint32 {
+	if x != nil {
+		return x.Moves
+	}
+	return 0
+}
+
+func (x *Cancelled) GetDrains() uint32 {
+	if x != nil {
+		return x.Drains
+	}
+	return 0
+}
+
 // Move is a partition on its way to other members.
 type Move struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3166,7 +3227,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[47]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3178,7 +3239,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[47]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3191,7 +3252,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Move) GetLog() string {
@@ -3529,14 +3590,18 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x06remove\x18\x04 \x01(\tR\x06remove\x12\x1b\n" +
 	"\trate_only\x18\x05 \x01(\bR\brateOnly\"\x12\n" +
 	"\x10ListMovesRequest\"\x14\n" +
-	"\x12CancelMovesRequest\"\xb7\x01\n" +
+	"\x12CancelMovesRequest\"\xee\x01\n" +
 	"\bMoveList\x12(\n" +
 	"\x05moves\x18\x01 \x03(\v2\x12.commitlog.v1.MoveR\x05moves\x12(\n" +
 	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecond\x12\x1c\n" +
 	"\treordered\x18\x03 \x01(\rR\treordered\x12\x18\n" +
 	"\anotices\x18\x04 \x03(\tR\anotices\x12\x1f\n" +
 	"\vchecks_room\x18\x05 \x01(\bR\n" +
-	"checksRoom\"\xe4\x01\n" +
+	"checksRoom\x125\n" +
+	"\tcancelled\x18\x06 \x01(\v2\x17.commitlog.v1.CancelledR\tcancelled\"9\n" +
+	"\tCancelled\x12\x14\n" +
+	"\x05moves\x18\x01 \x01(\rR\x05moves\x12\x16\n" +
+	"\x06drains\x18\x02 \x01(\rR\x06drains\"\xe4\x01\n" +
 	"\x04Move\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
@@ -3589,7 +3654,7 @@ func file_commitlog_v1_admin_proto_rawDescGZIP() []byte {
 	return file_commitlog_v1_admin_proto_rawDescData
 }
 
-var file_commitlog_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_commitlog_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_commitlog_v1_admin_proto_goTypes = []any{
 	(*LogConfig)(nil),                 // 0: commitlog.v1.LogConfig
 	(*LogInfo)(nil),                   // 1: commitlog.v1.LogInfo
@@ -3638,11 +3703,12 @@ var file_commitlog_v1_admin_proto_goTypes = []any{
 	(*ListMovesRequest)(nil),          // 44: commitlog.v1.ListMovesRequest
 	(*CancelMovesRequest)(nil),        // 45: commitlog.v1.CancelMovesRequest
 	(*MoveList)(nil),                  // 46: commitlog.v1.MoveList
-	(*Move)(nil),                      // 47: commitlog.v1.Move
-	nil,                               // 48: commitlog.v1.LogConfig.KafkaConfigsEntry
+	(*Cancelled)(nil),                 // 47: commitlog.v1.Cancelled
+	(*Move)(nil),                      // 48: commitlog.v1.Move
+	nil,                               // 49: commitlog.v1.LogConfig.KafkaConfigsEntry
 }
 var file_commitlog_v1_admin_proto_depIdxs = []int32{
-	48, // 0: commitlog.v1.LogConfig.kafka_configs:type_name -> commitlog.v1.LogConfig.KafkaConfigsEntry
+	49, // 0: commitlog.v1.LogConfig.kafka_configs:type_name -> commitlog.v1.LogConfig.KafkaConfigsEntry
 	0,  // 1: commitlog.v1.LogInfo.config:type_name -> commitlog.v1.LogConfig
 	2,  // 2: commitlog.v1.LogInfo.partitions:type_name -> commitlog.v1.PartitionInfo
 	3,  // 3: commitlog.v1.PartitionInfo.compaction:type_name -> commitlog.v1.CompactionInfo
@@ -3662,58 +3728,59 @@ var file_commitlog_v1_admin_proto_depIdxs = []int32{
 	34, // 17: commitlog.v1.PromoteResponse.status:type_name -> commitlog.v1.Status
 	42, // 18: commitlog.v1.PromoteResponse.losses:type_name -> commitlog.v1.Loss
 	42, // 19: commitlog.v1.PromoteResponse.uncovered:type_name -> commitlog.v1.Loss
-	47, // 20: commitlog.v1.MoveList.moves:type_name -> commitlog.v1.Move
-	5,  // 21: commitlog.v1.AdminService.CreateLog:input_type -> commitlog.v1.CreateLogRequest
-	6,  // 22: commitlog.v1.AdminService.UpdateLog:input_type -> commitlog.v1.UpdateLogRequest
-	7,  // 23: commitlog.v1.AdminService.DeleteLog:input_type -> commitlog.v1.DeleteLogRequest
-	10, // 24: commitlog.v1.AdminService.ListLogs:input_type -> commitlog.v1.ListLogsRequest
-	9,  // 25: commitlog.v1.AdminService.CompactLog:input_type -> commitlog.v1.CompactLogRequest
-	13, // 26: commitlog.v1.AdminService.CommitOffsets:input_type -> commitlog.v1.CommitOffsetsRequest
-	15, // 27: commitlog.v1.AdminService.FetchOffsets:input_type -> commitlog.v1.FetchOffsetsRequest
-	17, // 28: commitlog.v1.AdminService.DeleteGroup:input_type -> commitlog.v1.DeleteGroupRequest
-	19, // 29: commitlog.v1.AdminService.ListGroups:input_type -> commitlog.v1.ListGroupsRequest
-	21, // 30: commitlog.v1.AdminService.DescribeGroup:input_type -> commitlog.v1.DescribeGroupRequest
-	33, // 31: commitlog.v1.AdminService.GetStatus:input_type -> commitlog.v1.GetStatusRequest
-	36, // 32: commitlog.v1.AdminService.AddMember:input_type -> commitlog.v1.AddMemberRequest
-	37, // 33: commitlog.v1.AdminService.UpdateMember:input_type -> commitlog.v1.UpdateMemberRequest
-	38, // 34: commitlog.v1.AdminService.RemoveMember:input_type -> commitlog.v1.RemoveMemberRequest
-	39, // 35: commitlog.v1.AdminService.TransferLeadership:input_type -> commitlog.v1.TransferLeadershipRequest
-	40, // 36: commitlog.v1.AdminService.Promote:input_type -> commitlog.v1.PromoteRequest
-	25, // 37: commitlog.v1.ProducerService.ListProducers:input_type -> commitlog.v1.ProducerFilter
-	25, // 38: commitlog.v1.ProducerService.DeleteProducers:input_type -> commitlog.v1.ProducerFilter
-	28, // 39: commitlog.v1.TransactionService.ListTransactions:input_type -> commitlog.v1.ListTransactionsRequest
-	29, // 40: commitlog.v1.TransactionService.AbortTransaction:input_type -> commitlog.v1.AbortTransactionRequest
-	43, // 41: commitlog.v1.PlacementService.Rebalance:input_type -> commitlog.v1.RebalanceRequest
-	44, // 42: commitlog.v1.PlacementService.ListMoves:input_type -> commitlog.v1.ListMovesRequest
-	45, // 43: commitlog.v1.PlacementService.CancelMoves:input_type -> commitlog.v1.CancelMovesRequest
-	1,  // 44: commitlog.v1.AdminService.CreateLog:output_type -> commitlog.v1.LogInfo
-	1,  // 45: commitlog.v1.AdminService.UpdateLog:output_type -> commitlog.v1.LogInfo
-	8,  // 46: commitlog.v1.AdminService.DeleteLog:output_type -> commitlog.v1.DeleteLogResponse
-	11, // 47: commitlog.v1.AdminService.ListLogs:output_type -> commitlog.v1.ListLogsResponse
-	1,  // 48: commitlog.v1.AdminService.CompactLog:output_type -> commitlog.v1.LogInfo
-	14, // 49: commitlog.v1.AdminService.CommitOffsets:output_type -> commitlog.v1.CommitOffsetsResponse
-	16, // 50: commitlog.v1.AdminService.FetchOffsets:output_type -> commitlog.v1.FetchOffsetsResponse
-	18, // 51: commitlog.v1.AdminService.DeleteGroup:output_type -> commitlog.v1.DeleteGroupResponse
-	20, // 52: commitlog.v1.AdminService.ListGroups:output_type -> commitlog.v1.ListGroupsResponse
-	22, // 53: commitlog.v1.AdminService.DescribeGroup:output_type -> commitlog.v1.GroupInfo
-	34, // 54: commitlog.v1.AdminService.GetStatus:output_type -> commitlog.v1.Status
-	34, // 55: commitlog.v1.AdminService.AddMember:output_type -> commitlog.v1.Status
-	34, // 56: commitlog.v1.AdminService.UpdateMember:output_type -> commitlog.v1.Status
-	34, // 57: commitlog.v1.AdminService.RemoveMember:output_type -> commitlog.v1.Status
-	34, // 58: commitlog.v1.AdminService.TransferLeadership:output_type -> commitlog.v1.Status
-	41, // 59: commitlog.v1.AdminService.Promote:output_type -> commitlog.v1.PromoteResponse
-	26, // 60: commitlog.v1.ProducerService.ListProducers:output_type -> commitlog.v1.ProducerList
-	26, // 61: commitlog.v1.ProducerService.DeleteProducers:output_type -> commitlog.v1.ProducerList
-	30, // 62: commitlog.v1.TransactionService.ListTransactions:output_type -> commitlog.v1.TransactionList
-	31, // 63: commitlog.v1.TransactionService.AbortTransaction:output_type -> commitlog.v1.TransactionInfo
-	46, // 64: commitlog.v1.PlacementService.Rebalance:output_type -> commitlog.v1.MoveList
-	46, // 65: commitlog.v1.PlacementService.ListMoves:output_type -> commitlog.v1.MoveList
-	46, // 66: commitlog.v1.PlacementService.CancelMoves:output_type -> commitlog.v1.MoveList
-	44, // [44:67] is the sub-list for method output_type
-	21, // [21:44] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	48, // 20: commitlog.v1.MoveList.moves:type_name -> commitlog.v1.Move
+	47, // 21: commitlog.v1.MoveList.cancelled:type_name -> commitlog.v1.Cancelled
+	5,  // 22: commitlog.v1.AdminService.CreateLog:input_type -> commitlog.v1.CreateLogRequest
+	6,  // 23: commitlog.v1.AdminService.UpdateLog:input_type -> commitlog.v1.UpdateLogRequest
+	7,  // 24: commitlog.v1.AdminService.DeleteLog:input_type -> commitlog.v1.DeleteLogRequest
+	10, // 25: commitlog.v1.AdminService.ListLogs:input_type -> commitlog.v1.ListLogsRequest
+	9,  // 26: commitlog.v1.AdminService.CompactLog:input_type -> commitlog.v1.CompactLogRequest
+	13, // 27: commitlog.v1.AdminService.CommitOffsets:input_type -> commitlog.v1.CommitOffsetsRequest
+	15, // 28: commitlog.v1.AdminService.FetchOffsets:input_type -> commitlog.v1.FetchOffsetsRequest
+	17, // 29: commitlog.v1.AdminService.DeleteGroup:input_type -> commitlog.v1.DeleteGroupRequest
+	19, // 30: commitlog.v1.AdminService.ListGroups:input_type -> commitlog.v1.ListGroupsRequest
+	21, // 31: commitlog.v1.AdminService.DescribeGroup:input_type -> commitlog.v1.DescribeGroupRequest
+	33, // 32: commitlog.v1.AdminService.GetStatus:input_type -> commitlog.v1.GetStatusRequest
+	36, // 33: commitlog.v1.AdminService.AddMember:input_type -> commitlog.v1.AddMemberRequest
+	37, // 34: commitlog.v1.AdminService.UpdateMember:input_type -> commitlog.v1.UpdateMemberRequest
+	38, // 35: commitlog.v1.AdminService.RemoveMember:input_type -> commitlog.v1.RemoveMemberRequest
+	39, // 36: commitlog.v1.AdminService.TransferLeadership:input_type -> commitlog.v1.TransferLeadershipRequest
+	40, // 37: commitlog.v1.AdminService.Promote:input_type -> commitlog.v1.PromoteRequest
+	25, // 38: commitlog.v1.ProducerService.ListProducers:input_type -> commitlog.v1.ProducerFilter
+	25, // 39: commitlog.v1.ProducerService.DeleteProducers:input_type -> commitlog.v1.ProducerFilter
+	28, // 40: commitlog.v1.TransactionService.ListTransactions:input_type -> commitlog.v1.ListTransactionsRequest
+	29, // 41: commitlog.v1.TransactionService.AbortTransaction:input_type -> commitlog.v1.AbortTransactionRequest
+	43, // 42: commitlog.v1.PlacementService.Rebalance:input_type -> commitlog.v1.RebalanceRequest
+	44, // 43: commitlog.v1.PlacementService.ListMoves:input_type -> commitlog.v1.ListMovesRequest
+	45, // 44: commitlog.v1.PlacementService.CancelMoves:input_type -> commitlog.v1.CancelMovesRequest
+	1,  // 45: commitlog.v1.AdminService.CreateLog:output_type -> commitlog.v1.LogInfo
+	1,  // 46: commitlog.v1.AdminService.UpdateLog:output_type -> commitlog.v1.LogInfo
+	8,  // 47: commitlog.v1.AdminService.DeleteLog:output_type -> commitlog.v1.DeleteLogResponse
+	11, // 48: commitlog.v1.AdminService.ListLogs:output_type -> commitlog.v1.ListLogsResponse
+	1,  // 49: commitlog.v1.AdminService.CompactLog:output_type -> commitlog.v1.LogInfo
+	14, // 50: commitlog.v1.AdminService.CommitOffsets:output_type -> commitlog.v1.CommitOffsetsResponse
+	16, // 51: commitlog.v1.AdminService.FetchOffsets:output_type -> commitlog.v1.FetchOffsetsResponse
+	18, // 52: commitlog.v1.AdminService.DeleteGroup:output_type -> commitlog.v1.DeleteGroupResponse
+	20, // 53: commitlog.v1.AdminService.ListGroups:output_type -> commitlog.v1.ListGroupsResponse
+	22, // 54: commitlog.v1.AdminService.DescribeGroup:output_type -> commitlog.v1.GroupInfo
+	34, // 55: commitlog.v1.AdminService.GetStatus:output_type -> commitlog.v1.Status
+	34, // 56: commitlog.v1.AdminService.AddMember:output_type -> commitlog.v1.Status
+	34, // 57: commitlog.v1.AdminService.UpdateMember:output_type -> commitlog.v1.Status
+	34, // 58: commitlog.v1.AdminService.RemoveMember:output_type -> commitlog.v1.Status
+	34, // 59: commitlog.v1.AdminService.TransferLeadership:output_type -> commitlog.v1.Status
+	41, // 60: commitlog.v1.AdminService.Promote:output_type -> commitlog.v1.PromoteResponse
+	26, // 61: commitlog.v1.ProducerService.ListProducers:output_type -> commitlog.v1.ProducerList
+	26, // 62: commitlog.v1.ProducerService.DeleteProducers:output_type -> commitlog.v1.ProducerList
+	30, // 63: commitlog.v1.TransactionService.ListTransactions:output_type -> commitlog.v1.TransactionList
+	31, // 64: commitlog.v1.TransactionService.AbortTransaction:output_type -> commitlog.v1.TransactionInfo
+	46, // 65: commitlog.v1.PlacementService.Rebalance:output_type -> commitlog.v1.MoveList
+	46, // 66: commitlog.v1.PlacementService.ListMoves:output_type -> commitlog.v1.MoveList
+	46, // 67: commitlog.v1.PlacementService.CancelMoves:output_type -> commitlog.v1.MoveList
+	45, // [45:68] is the sub-list for method output_type
+	22, // [22:45] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_admin_proto_init() }
@@ -3731,7 +3798,7 @@ func file_commitlog_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_admin_proto_rawDesc), len(file_commitlog_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   49,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

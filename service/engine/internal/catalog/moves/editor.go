@@ -106,14 +106,22 @@ func (e *Editor) Cancel(s logs.Slot) bool {
 	return true
 }
 
-// CancelAll cancels each move that can be cancelled, and ends each drain.
-func (e *Editor) CancelAll() {
+// CancelAll cancels each move that can be cancelled, ends each drain, and counts both.
+func (e *Editor) CancelAll() *pb.Cancelled {
+	cancelled := new(pb.Cancelled)
 	for s := range e.view.Slots {
-		e.Cancel(s)
+		goesBack := e.Cancel(s)
+		if goesBack {
+			cancelled.Moves++
+		}
 	}
 	for _, m := range e.Roster.Members {
-		m.Draining = rosters.IsEmptying(m)
+		if m.Draining && !rosters.IsEmptying(m) {
+			m.Draining = false
+			cancelled.Drains++
+		}
 	}
+	return cancelled
 }
 
 // Renew replaces a damaged replica by a new one on the same member. That waits for no other move.

@@ -98,7 +98,7 @@ func TestLateArrivalDoesNotFinishACancelledMove(t *testing.T) {
 	k := newCluster()
 	k.assign(t, a, b, d)
 	k.advance(0)
-	k.commit((*Editor).CancelAll)
+	k.commit(func(e *Editor) { e.CancelAll() })
 	k.advance(8)
 	require.True(t, k.slot().Moves())
 	k.advance(9)

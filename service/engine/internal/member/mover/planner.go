@@ -139,14 +139,17 @@ func drain(e *moves.Editor, name string) error {
 
 // CancelMoves sends the moving partitions back, and returns the moves that are left.
 func (p *Planner) CancelMoves(ctx context.Context) (*pb.MoveList, error) {
+	var cancelled *pb.Cancelled
 	outcome, err := p.decider.CommitEdit(ctx, moves.Census{}, func(e *moves.Editor) error {
-		e.CancelAll()
+		cancelled = e.CancelAll()
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return p.listOutcome(ctx, outcome), nil
+	list := p.listOutcome(ctx, outcome)
+	list.Cancelled = cancelled
+	return list, nil
 }
 
 // Assign commits all valid assignments in one command, and returns a result for each.
