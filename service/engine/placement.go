@@ -34,7 +34,8 @@ func (p Placement) DefaultFactor() int {
 
 // Rebalance gives each partition its replication factor, and evens out the racks, the replicas and the
 // preferred leaders. It plans from the state after all present moves, and returns all moves. It first takes
-// replicas from the members that lack room. It leaves those of learners and of members that are down where they are.
+// replicas from the members that lack room. It empties learners and drained members, if enough others are left.
+// The replicas of other members that are down stay where they are.
 //
 // A drain whose copies do not fit fails with the reason NoSpace.
 func (p Placement) Rebalance(ctx context.Context, req *pb.RebalanceRequest) (*pb.MoveList, error) {
@@ -52,7 +53,7 @@ func (p Placement) Moves(ctx context.Context) (*pb.MoveList, error) {
 	return p.e.member.Planner.Moves(ctx)
 }
 
-// CancelMoves sends the moving partitions back, ends each drain, and returns the moves that are left.
+// CancelMoves sends the moving partitions back, ends each drain, and counts both. It returns the moves that are left.
 func (p Placement) CancelMoves(ctx context.Context) (*pb.MoveList, error) {
 	if p.e.member == nil {
 		return nil, single.ErrAlone

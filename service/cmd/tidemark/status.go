@@ -14,7 +14,7 @@ type statusCommand struct{ remote }
 func (*statusCommand) Help() string {
 	return "The exit code is 1 unless the health is good. In a cluster, that needs all members up and caught up, and a leader for each partition. Notices do not count.\n\n" +
 		"The health is also bad if a copy waits for room, or if a partition has fewer replicas than its factor and no move will change that. " +
-		"Notices name other differences from the factor, replicas on a drained member, changes that wait for other members, and racks whose loss would stop a log.\n\n" +
+		"Notices name other differences from the factor, replicas on a learner or a drained member, changes that wait for other members, and racks whose loss would stop a log.\n\n" +
 		"A limit that is 80 % used is a notice. The health is bad only if clients were refused, and the peak lasts over 5 s.\n\n" +
 		"LEADS and REPLICAS count partitions. LAG counts the batches that other members have applied, and this one has not."
 }

@@ -71,7 +71,7 @@ func (s Slot) Replicas(r *pb.Roster) Replicas {
 	p := s.Placement()
 	all := Replicas{Placed: len(p.Replicas)+len(p.Next) > 0, Members: FinalMembers(p), Moving: s.Moves()}
 	if all.Placed {
-		all.Lacking = max(0, s.factor()-len(all.Members))
+		all.Lacking = max(0, FactorOf(s.Log, p)-len(all.Members))
 	}
 	had := MembersBeforeMove(p)
 	if len(had) == 0 {

@@ -42,38 +42,49 @@ type difference struct {
 }
 
 func (s Slot) difference(r *pb.Roster, eligible []uint64) difference {
-	setting := int(s.Log.Config.GetReplicationFactor())
-	factor := s.factor()
-	if factor == 0 {
+	goal := GoalOf(s.Log, s.Placement(), eligible)
+	if goal.Factor == 0 {
 		return difference{}
 	}
+	setting := int(s.Log.Config.GetReplicationFactor())
 	has := len(s.Voters(r))
-	planned := FinalMembers(s.Placement())
+	planned := len(goal.Kept) + len(goal.Misplaced)
 	differs := func(factor int, next string) string {
 		return fmt.Sprintf("the replication factor is %d, and the number of replicas is %d; %s", factor, has, next)
 	}
-	advice := "run tidemark rebalance, or change the factor"
-	if factor > len(eligible) {
-		advice = "add a voter and run tidemark rebalance, or lower the factor"
-	}
+	advice := goal.advice(setting, len(eligible))
 	switch {
-	case len(planned) > 0 && len(planned) != factor:
-		if len(planned) != has {
-			advice = fmt.Sprintf("it will be %d after their moves; %s", len(planned), advice)
+	case planned > 0 && planned != goal.Factor:
+		if planned != has {
+			advice = fmt.Sprintf("it will be %d after their moves; %s", planned, advice)
 		}
-		return difference{text: differs(factor, advice), warns: len(planned) < factor}
-	case has != factor && len(planned) == 0:
-		return difference{text: differs(factor, advice)}
-	case has != factor:
-		return difference{text: differs(factor, "their moves have not ended")}
+		return difference{text: differs(goal.Factor, advice), warns: planned < goal.Factor}
+	case planned == 0 && has != goal.Factor:
+		return difference{text: differs(goal.Factor, advice)}
+	case len(goal.Misplaced) > 0:
+		return difference{text: fmt.Sprintf("%s should have no replica; %s", rosters.Names(r, goal.Misplaced), advice)}
+	case has != goal.Factor:
+		return difference{text: differs(goal.Factor, "their moves have not ended")}
 	case has != setting && setting != 0:
 		return difference{text: differs(setting, "an assignment has chosen that")}
 	}
-	misplaced := slices.DeleteFunc(planned, func(id uint64) bool { return slices.Contains(eligible, id) })
-	if len(misplaced) > 0 {
-		return difference{text: fmt.Sprintf("%s should have no replica; %s", rosters.Names(r, misplaced), advice)}
-	}
 	return difference{}
+}
+
+// advice says how the operator gets a partition to its goal. setting is the replication factor of its log.
+func (g Goal) advice(setting, eligible int) string {
+	if g.VotersLacking == 0 {
+		return "run tidemark rebalance, or change the factor"
+	}
+	voters := "a voter"
+	if g.VotersLacking > 1 {
+		voters = fmt.Sprint(g.VotersLacking, " voters")
+	}
+	fewer := "lower the factor"
+	if setting <= eligible { // the setting is low enough, and to repeat it overrules no assignment
+		fewer = "assign fewer replicas"
+	}
+	return fmt.Sprintf("add %s and run tidemark rebalance, or %s", voters, fewer)
 }
 
 // maxNamedLogs is the number of logs that a line names.

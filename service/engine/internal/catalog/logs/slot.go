@@ -51,11 +51,6 @@ func (s Slot) Placement() *pb.Placement {
 // IsPlaced reports whether only some members have the partition.
 func (s Slot) IsPlaced() bool { return len(s.Placement().Replicas) > 0 }
 
-// factor returns the number of replicas that the operator has asked for, or 0.
-func (s Slot) factor() int {
-	return int(cmp.Or(s.Placement().Factor, s.Log.Config.GetReplicationFactor()))
-}
-
 // MayMove reports whether the partition is placed, or a rebalance would place it.
 func (s Slot) MayMove() bool { return s.IsPlaced() || s.Log.Config.GetReplicationFactor() > 0 }
 
@@ -82,6 +77,12 @@ func (s Slot) ReplicaOn(member uint64) uint64 {
 		return raft.ReplicaOn(p, member)
 	}
 	return cmp.Or(ReplicaAmong(p.Replicas, member), ReplicaAmong(p.Leaving, member))
+}
+
+// IsOnlyOn reports whether no other member of the roster runs a replica, not even a part of a copy.
+func (s Slot) IsOnlyOn(member uint64, r *pb.Roster) bool {
+	holders := rosters.IDs(r, func(m *pb.Peer) bool { return s.ReplicaOn(m.Id) != 0 })
+	return slices.Equal(holders, []uint64{member})
 }
 
 // Target tells the raft group which replicas should vote, and which should lead.

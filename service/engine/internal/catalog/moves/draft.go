@@ -42,9 +42,7 @@ func (d *draft) changes() (all []*pb.Placements_Change) {
 func (d *draft) finalMembers(s logs.Slot) []uint64 { return logs.FinalMembers(d.get(s)) }
 
 // factor returns how many replicas a partition should have; 0: one on each member.
-func (d *draft) factor(s logs.Slot) int {
-	return cmp.Or(int(d.get(s).Factor), int(s.Log.Config.GetReplicationFactor()), len(d.finalMembers(s)))
-}
+func (d *draft) factor(s logs.Slot) int { return logs.FactorOf(s.Log, d.get(s)) }
 
 // queue makes some members the final ones of a partition. It replaces a move that waits.
 func (d *draft) queue(s logs.Slot, members []uint64) {

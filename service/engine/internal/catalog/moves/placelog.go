@@ -28,7 +28,8 @@ func (e *Editor) PlaceLog(c *pb.LogCommand, voters []uint64, assigned [][]uint64
 	if factor == 0 && existing > 0 {
 		factor = e.draft.factor(logs.Slot{Log: old})
 	}
-	canPlan := factor > 0 && factor <= len(rosters.Eligible(e.Roster))
+	eligible := rosters.Eligible(e.Roster)
+	canPlan := factor > 0 && factor <= len(eligible)
 	if !e.Roster.Places || assigned == nil && !canPlan {
 		return nil
 	}
@@ -58,6 +59,9 @@ func (e *Editor) PlaceLog(c *pb.LogCommand, voters []uint64, assigned [][]uint64
 		p.Factor = factor
 		if e.draft.get(s).Factor != 0 {
 			e.draft.edit(s).Factor = 0
+		}
+		if goal := logs.GoalOf(c, e.draft.get(s), eligible); goal.VotersLacking == 0 {
+			p.Replicas = goal.Kept
 		}
 		return true
 	})

@@ -9,20 +9,19 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
-// Rebalance relieves the members that lack room, gives each partition its factor, and evens the replicas and
+// Rebalance relieves the members that lack room, gives each partition its [logs.Goal], and evens the replicas and
 // the preferred leaders out. It returns the number of partitions that only get another preferred leader.
 func (e *Editor) Rebalance() (reordered int) {
 	e.avoid(func(member uint64) bool { return e.census.Spare[member] < 0 })
 	e.relieve()
-	gone := rosters.IDs(e.Roster, func(m *pb.Peer) bool { return m.Draining || m.Role == pb.Peer_REMOVED })
-	eligible := len(rosters.Eligible(e.Roster))
+	eligible := rosters.Eligible(e.Roster)
 	e.plan(placement.Balance, func(s logs.Slot, p *placement.Partition) bool {
-		factor := e.draft.factor(s)
-		if factor > eligible {
+		goal := logs.GoalOf(s.Log, e.draft.get(s), eligible)
+		if goal.VotersLacking > 0 {
 			return false
 		}
-		p.Factor = factor
-		p.Replicas = slices.DeleteFunc(p.Replicas, func(id uint64) bool { return slices.Contains(gone, id) })
+		p.Factor = goal.Factor
+		p.Replicas = goal.Kept
 		return true
 	})
 	for _, p := range e.draft.changed {
