@@ -413,6 +413,25 @@ func TestAMemberWithoutAReplicaKnowsTheEndAndTheProducers(t *testing.T) {
 	})
 }
 
+func TestALogWhoseOnlyMemberIsLostGetsNoAdviceToForce(t *testing.T) {
+	withPlaced(t, 3, []uint64{2}, func(f *fleet) {
+		a := f.nodes[0]
+		f.nodes[1].crash()
+		f.await("advice", func() bool { return a.warns("no copy is left") })
+		require.NotContains(t, a.warnings(), "promote")
+		require.NoError(t, a.DeleteLog("a"))
+		require.Empty(t, a.warnings())
+
+		_, err := PlacementOf(a.Engine).CreateLog("a", small(), [][]uint64{{1}})
+		require.NoError(t, err)
+		f.nodes[1].start() // it was not lost after all
+		f.rest()
+		f.await("the old files to go", func() bool { return len(f.copies()) == 0 })
+		f.leader().fill(1, 1)
+		require.Empty(t, a.warnings())
+	})
+}
+
 func TestForceLeavesThePartitionsThatItDoesNotCover(t *testing.T) {
 	withPlaced(t, 5, []uint64{1, 2, 3}, func(f *fleet) {
 		a, d := f.nodes[0], f.nodes[3]

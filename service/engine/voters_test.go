@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -217,5 +218,107 @@ func TestARepeatedDemotionDoesWhatACancelHasEnded(t *testing.T) {
 		f.isOn(0, "a", "b")
 		require.NoError(t, f.nodes[0].SetRole(ctx, "b", pb.Peer_LEARNER))
 		f.isOn(0, "a", "c")
+	})
+}
+
+// withCancelledDemotion runs a test on n members. The log "a" has the factor 3, and b keeps its replica as a learner.
+func withCancelledDemotion(t *testing.T, n int, test func(*fleet)) {
+	withTunedFleet(t, n, tuning{}, factor(1, 1), func(f *fleet) {
+		a := f.nodes[0]
+		_, err := a.UpdateLog("a", factor(1, 3))
+		require.NoError(t, err)
+		f.assign(1, 2, 3)
+		f.rest()
+		f.leader().fill(5, 1)
+		f.drop(func(_ string, m Message) bool { return m.Group != 0 })
+		require.NoError(t, a.SetRole(ctx, "b", pb.Peer_LEARNER))
+		left, err := f.placement().CancelMoves(ctx)
+		require.NoError(t, err)
+		require.EqualValues(t, 1, left.Cancelled.Moves)
+		f.dropNothing()
+		f.isOn(5, "a", "b", "c")
+		test(f)
+	})
+}
+
+func TestARebalanceEmptiesALearner(t *testing.T) {
+	withCancelledDemotion(t, 4, func(f *fleet) {
+		require.Contains(t, f.nodes[0].notices(), "b should have no replica; run tidemark rebalance")
+		require.Empty(t, f.rebalance().Notices)
+		f.isOn(5, "a", "c", "d")
+		require.Empty(t, f.nodes[0].Status(ctx).Notices)
+	})
+}
+
+func TestALowerFactorTakesTheReplicaOfALearner(t *testing.T) {
+	withCancelledDemotion(t, 3, func(f *fleet) {
+		a := f.nodes[0]
+		require.Contains(t, a.notices(), "b should have no replica; add a voter and run tidemark rebalance, or lower the factor")
+		require.Empty(t, f.rebalance().Moves, "a misplaced replica is better than none")
+		_, err := a.UpdateLog("a", factor(1, 2))
+		require.NoError(t, err)
+		f.isOn(5, "a", "c")
+		require.Empty(t, a.Status(ctx).Notices)
+	})
+}
+
+func TestAnAssignmentHidesNoMisplacedReplica(t *testing.T) {
+	withCancelledDemotion(t, 4, func(f *fleet) {
+		a := f.nodes[0]
+		_, err := f.placement().Rebalance(ctx, &pb.RebalanceRequest{Drain: "d"})
+		require.NoError(t, err)
+		f.assign(1, 4)
+		f.rest()
+		require.Contains(t, a.notices(), "d should have no replica; run tidemark rebalance")
+		f.rebalance()
+		f.isOn(5, "a", "c")
+	})
+}
+
+func TestAnAssignmentForTooManyVotersGetsItsOwnAdvice(t *testing.T) {
+	withTunedFleet(t, 3, tuning{}, factor(1, 1), func(f *fleet) {
+		a := f.nodes[0]
+		f.assign(1, 2, 3)
+		f.rest()
+		for _, name := range []string{"b", "c"} {
+			require.NoError(t, a.SetRole(ctx, name, pb.Peer_LEARNER))
+			f.rest()
+		}
+		require.True(t, a.warns("add 2 voters and run tidemark rebalance, or assign fewer replicas"))
+		f.assign(1)
+		require.False(t, a.warns(""))
+	})
+}
+
+func TestAfterAForcedPromotionEachAdviceEndsItsLine(t *testing.T) {
+	withPlaced(t, 2, []uint64{1, 2}, func(f *fleet) {
+		a, b := f.nodes[0], f.nodes[1]
+		a.crash()
+		b.crash()
+		a.forceOnce()
+		b.start()
+		f.await("advice", func() bool { return a.warns("run tidemark members promote for the others") })
+		require.NoError(t, a.SetRole(ctx, "b", pb.Peer_VOTER))
+		f.rest()
+		require.False(t, a.warns(""))
+
+		f.assign(1)
+		_, err := f.placement().Rebalance(ctx, &pb.RebalanceRequest{Drain: "b"})
+		require.NoError(t, err)
+		f.rest()
+		require.Empty(t, a.warnings(), "a drained member votes")
+	})
+}
+
+func TestWithManualElectionsTheStatusSaysThatItsAdviceMustWait(t *testing.T) {
+	withCancelledDemotion(t, 3, func(f *fleet) {
+		a := f.nodes[0]
+		require.NotContains(t, a.notices(), "refuses a rebalance")
+		require.NoError(t, a.stop())
+		a.options.Cluster.Manual = true
+		a.start()
+		f.await("the notice", func() bool {
+			return strings.Contains(a.notices(), "refuses a rebalance and a new factor for now: with --elect manual")
+		})
 	})
 }

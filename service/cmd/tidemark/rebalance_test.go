@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -81,9 +83,51 @@ func TestAPlanOutlastsItsCommandUntilItIsCancelled(t *testing.T) {
 	require.Equal(t, exitInterrupted, (&tool{ctx: ctx, stdout: io.Discard, stderr: stderr}).run([]string{"rebalance", "-s", d.server}))
 	require.Regexp(t, `^Waiting: the plan still has 1 move(?s:.*)The cluster goes on with the moves`, stderr.text)
 
-	d.run("rebalance", "--cancel").ok(t)
+	require.Contains(t, d.run("rebalance", "--cancel").ok(t), "Cancelled 1 move and 1 drain.")
+	require.Contains(t, d.run("rebalance", "--cancel", "--json").ok(t), `"cancelled":{"moves":0,"drains":0}`)
 	d.run("rebalance").ok(t)
 	require.Regexp(t, " "+holder+"\n$", d.run("logs", "--prefix=orders").ok(t))
+}
+
+func TestACancelOnAnOlderServerPrintsNoNumbers(t *testing.T) {
+	older := &client.MoveList{ChecksRoom: true}
+	require.Equal(t, "the moves and drains", sumOfCancelled(older.Cancelled))
+	var out strings.Builder
+	require.NoError(t, putJSON(&out, older))
+	require.NotContains(t, out.String(), "cancelled")
+}
+
+// The test takes the steps of the advice, in their order.
+func TestALogWithALostOnlyCopyIsMadeAnewAsTheStatusSays(t *testing.T) {
+	t.Parallel()
+	const partitions = 18 // so many begin without files
+	c, d := startCluster(t, 1, engine.Cluster{})
+	a := c.Members[0]
+	dir := a.Options.Engine.Dir
+	create := []string{"logs", "create", "orders", fmt.Sprint("--partitions=", partitions), "--replication-factor=1"}
+	d.run(create...).ok(t)
+	d.run("append", "--log=orders", "--partition=3", "kept").ok(t)
+	a.Stop()
+	require.NoError(t, os.Remove(filepath.Join(dir, "logs", "2", "votes-0")))
+	a.Restart()
+	c.Leader("orders", 3)
+
+	for _, told := range []result{d.run("status"), tidemark("verify", dir)} {
+		require.NotEqual(t, exitDone, told.code)
+		require.Regexp(t, `(?s)No other member has a copy.*tidemark read --log LOG --partition N --json > FILE, or a damaged one with tidemark dump\.`+
+			`.*tidemark logs delete LOG, create the log again, and fill it with tidemark append --log LOG --partition N --records -f FILE`, told.stdout)
+		require.NotContains(t, told.stdout, "promote")
+	}
+	saved := d.run("read", "--log=orders", "--partition=3", "--json").ok(t)
+	require.Empty(t, tidemark("dump", dir, "--log=orders", "--partition=4", "--json").stdout)
+	d.run("logs", "delete", "orders").ok(t)
+	d.run(create...).ok(t)
+	piped(saved, "append", "--log=orders", "--partition=3", "--records", "-f", "-", "-s", d.server).ok(t)
+
+	require.Equal(t, "kept\n", d.run("read", "--log=orders", "--partition=3", "--values").ok(t))
+	d.run("append", "--log=orders", "--partition=4", "new").ok(t)
+	require.Eventually(t, func() bool { return d.run("status").code == exitDone }, time.Minute, 10*time.Millisecond)
+	tidemark("verify", dir).ok(t)
 }
 
 func TestARemovalThatWaitsSaysForWhatAndCanBeRepeated(t *testing.T) {

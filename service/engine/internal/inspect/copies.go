@@ -3,6 +3,7 @@ package inspect
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -182,13 +183,18 @@ func (c *partitionCheck) votes(replica uint64) bool {
 	return c.group != nil && slices.Contains(c.group.state.Seats.GetVoters(), replica)
 }
 
+var sentenceEnd = regexp.MustCompile(`\. ([A-Z])`)
+
 // replicaAdvice returns the steps for damage in the present copy, one a line.
 func (c *partitionCheck) replicaAdvice(problem string) string {
+	if c.slot.IsOnlyOn(c.directory.Identity().MemberID, c.directory.roster) {
+		return sentenceEnd.ReplaceAllString(c.store.OnlyCopyAdvice(c.Location, problem), ".\n$1") + "."
+	}
 	when := "If the others are a sound majority"
 	if r := c.directory.roster; r != nil && !r.Places {
 		when += ", and all members are upgraded"
 	}
 	return "Keep the files, and let the member run. Once it meets the damage, it stops only this partition.\n" +
 		when + ", it then copies the partition again by itself. If not, tidemark status says so, and these steps apply:\n" +
-		strings.ReplaceAll(c.store.CopyAdvice(c.Location, problem), ". The last", ".\nThe last") + "."
+		sentenceEnd.ReplaceAllString(c.store.CopyAdvice(c.Location, problem), ".\n$1") + "."
 }

@@ -99,14 +99,30 @@ func (d *Dir) MemberAdvice(problem string) string {
 
 var lostFile = regexp.MustCompile(`is gone|is missing|are missing`)
 
+// giveUpLog follows a condition. A log cannot drop one partition, so the operator rebuilds the whole log.
+const giveUpLog = "the log must be made anew. Stop its producers, and save each partition with " +
+	"tidemark read --log LOG --partition N --json > FILE, or a damaged one with tidemark dump. " +
+	"Then run tidemark logs delete LOG, create the log again, and fill it with tidemark append --log LOG --partition N --records -f FILE"
+
 // CopyAdvice returns the steps for a damaged replica whose partition has no sound majority.
 func (d *Dir) CopyAdvice(at Location, problem string) string {
+	return fmt.Sprintf("Start the members that are down. If that is not enough, %s. "+
+		"The last resort is tidemark promote --force for a member with a whole copy. If no member has one, %s",
+		d.repairSteps(at, problem), giveUpLog)
+}
+
+// OnlyCopyAdvice returns the steps for a damaged replica whose partition has no other.
+func (d *Dir) OnlyCopyAdvice(at Location, problem string) string {
+	return fmt.Sprintf("No other member has a copy, so %s. If that is not possible or does not help, %s",
+		d.repairSteps(at, problem), giveUpLog)
+}
+
+func (d *Dir) repairSteps(at Location, problem string) string {
 	repair := "undo the move or the unmount that has taken its files (never use a copy)"
 	if found := damagedSegment.FindStringSubmatch(problem); found != nil && !lostFile.MatchString(problem) {
 		repair = fmt.Sprintf("run walctl repair %q (for a large batch with -search 1048576, and never with -accept-loss)", filepath.Join(d.Path, found[1]))
 	}
-	return fmt.Sprintf("Start the members that are down. If that is not enough, stop %s, %s, remove %q if that exists, and start it. "+
-		"The last resort is tidemark promote --force for a member with a whole copy", cmp.Or(d.Name, d.Identity().Name), repair, at.DamageMark())
+	return fmt.Sprintf("stop %s, %s, remove %q if that exists, and start it", cmp.Or(d.Name, d.Identity().Name), repair, at.DamageMark())
 }
 
 // AdviseMember adds the remedy to an error about a damaged member.

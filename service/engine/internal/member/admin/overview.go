@@ -189,17 +189,22 @@ func (o *overview) leaderlessWarnings() (warnings []string) {
 		if !found || !g.Placed || g.Leader != 0 {
 			continue
 		}
+		holders := logs.MembersOf(slices.Concat(g.Seats.Voters, g.Seats.Learners))
 		var down []string
-		for _, id := range logs.MembersOf(slices.Concat(g.Seats.Voters, g.Seats.Learners)) {
+		for _, id := range holders {
 			if !slices.Contains(live, id) {
 				down = append(down, o.host.Peers.Peer(id).GetName())
 			}
 		}
-		if down != nil && 2*len(down) >= len(g.Seats.Voters) {
-			warnings = append(warnings, fmt.Sprintf("%s has no leader: start %s. "+
-				"If they are lost, run tidemark promote --force for a member that has it, or delete the log",
-				storage.PartitionName(s.Log, s.N), strings.Join(down, " or ")))
+		if down == nil || 2*len(down) < len(g.Seats.Voters) {
+			continue
 		}
+		ifLost := "run tidemark promote --force for a member that has it, or delete the log"
+		if len(down) == len(holders) {
+			ifLost = "no copy is left: save the log's other partitions with tidemark read, and delete the log"
+		}
+		warnings = append(warnings, fmt.Sprintf("%s has no leader: start %s. If they are lost, %s",
+			storage.PartitionName(s.Log, s.N), strings.Join(down, " or "), ifLost))
 	}
 	return probe.Abridge(warnings, "more partitions wait for members that are down")
 }
@@ -207,8 +212,9 @@ func (o *overview) leaderlessWarnings() (warnings []string) {
 // takeoverWarnings warns if a takeover has left a cluster with placed partitions with one voter.
 func (o *overview) takeoverWarnings() []string {
 	table := o.host.Peers
-	voters := rosters.Rotation(o.roster)
-	if len(voters) != 1 || len(table.Members()) <= 1 || o.roster.Incarnation == 0 || !table.Placed.Load() {
+	voters := rosters.Voters(o.roster)
+	learners := rosters.IDs(o.roster, func(m *pb.Peer) bool { return m.Role == pb.Peer_LEARNER })
+	if len(voters) != 1 || len(learners) == 0 || o.roster.Incarnation == 0 || !table.Placed.Load() {
 		return nil
 	}
 	return []string{"since a forced promotion, only " + table.Peer(voters[0]).GetName() +

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/replica"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
 )
 
 const moreDifferences = "more differences between settings and replicas"
@@ -88,6 +89,9 @@ func (p *Planner) Status(ctx context.Context) *pb.Status {
 	warnings, notices := view.Differences(roster)
 	status.Warnings = append(status.Warnings, probe.Abridge(warnings, "more logs lack replicas")...)
 	status.Notices = slices.Concat(status.Notices, probe.Abridge(notices, moreDifferences), view.RackRisks(roster))
+	if err := p.MayPlace(); err != nil && len(warnings)+len(notices) > 0 {
+		status.Notices = append(status.Notices, "the cluster refuses a rebalance and a new factor for now: "+reason.InfoOf(err).Message)
+	}
 	return status
 }
 
@@ -99,10 +103,13 @@ func (p *Planner) obstacles(ctx context.Context, view logs.View, roster *pb.Rost
 			continue
 		}
 		line := fmt.Sprintf("the move of %s waits for %v", storage.PartitionName(s.Log, s.N), obstacle)
-		if errors.Is(obstacle, moves.ErrRoom) {
-			warnings = append(warnings, line+": free space, or add a member and run tidemark rebalance")
-		} else {
+		switch {
+		case !errors.Is(obstacle, moves.ErrRoom):
 			notices = append(notices, line)
+		case s.Replicas(roster).Placed:
+			warnings = append(warnings, line+": free space, or add a member in that rack and run tidemark rebalance")
+		default: // all members have the partition, so no plan takes it from one
+			warnings = append(warnings, line+": free space")
 		}
 	}
 	return probe.Abridge(warnings, "more moves wait for room"), probe.Abridge(notices, "more moves wait for members")

@@ -30,6 +30,8 @@ func (r *Repairer) Warnings(view logs.View) (warnings []string) {
 func (r *Repairer) advice(d *replica.Damage, s logs.Slot, roster *pb.Roster) string {
 	lacking := d.LackingSpace.Load()
 	switch {
+	case s.IsOnlyOn(r.host.Peers.Self().Id, roster):
+		return r.host.Dir.OnlyCopyAdvice(d.At, reason.InfoOf(d.Cause).Message)
 	case r.host.AnnouncedLeader(s).Leader == 0:
 		return fmt.Sprintf("The others (%s) are no sound majority, so it keeps the files. ", r.namesOfOthers(s, roster)) +
 			r.host.Dir.CopyAdvice(d.At, reason.InfoOf(d.Cause).Message)
