@@ -29,6 +29,7 @@ package cluster_test
 //     takes the room for appends.
 //   - After the faults, the cluster takes appends, and has the same bytes, logs and groups on all
 //     members. All moves have ended, and no files of former replicas are left.
+//   - The command that a notice or a warning names ends it.
 //
 // A rollback, in which a member returns on an older copy of its disk, breaks what raft relies on.
 // simrollback_test.go has the weaker rules for such a run.
@@ -63,6 +64,7 @@ package cluster_test
 //	simoperator_test.go  changes of members, and promotions; simend_test.go ends a run
 //	simcheck_test.go     the invariants; simforce_test.go has those of a forced promotion
 //	simvoters_test.go    the invariants of a change of voters; simstatus_test.go has those of the status
+//	simadvice_test.go    the lines of the status, and an operator who obeys them
 //	simfileless_test.go  the states of replicas without files
 //	simtransact_test.go  transactions, which have runs of their own
 //	simfeatures_test.go  the rare situations, which have files of their own
@@ -107,6 +109,7 @@ var simKinds = []string{
 	"racks lost in a move", "bits flipped", "segments lost", "directories lost", "damage found", "damage undone", "uncovered partitions",
 	"lags", "changes of voters", "vital racks named", "fileless replicas checked",
 	"fileless replicas of later members checked", "fileless replicas of a single server checked",
+	"demotions cancelled", "drains cancelled", "rebalances on advice", "factors set on advice", "voters added on advice",
 }
 
 func TestSimulation(t *testing.T) {

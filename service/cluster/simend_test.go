@@ -20,6 +20,9 @@ func (a *actor) finish() {
 		}
 		return a.reconcile()
 	})
+	if a.plan.shifts {
+		a.obeyStatus()
+	}
 	if a.plan.anyFactor && a.oneIn(4) {
 		a.checkBalance()
 	}

@@ -35,6 +35,7 @@ var simFeatures = []feature{
 	{"placed", 10, planPlaced, movePartitions, []string{
 		"replicas removed", "assignments", "cancellations", "rebalances", "drains", "factors set", "power losses of a target", "balanced ends",
 		"members added", "members demoted", "members removed", "members replaced",
+		"demotions cancelled", "drains cancelled", "rebalances on advice", "factors set on advice",
 	}},
 	{"keys", 3, planKeys, useKeys, []string{"clusters encrypted", "reloads of keys", "lost keys named", "strangers refused"}},
 	{"crowd", 1, planCrowd, crowd, []string{"crowds moved", "members with the most copies"}},

@@ -163,6 +163,7 @@ func (a *actor) reconcile() (err error) {
 	if err != nil || era != a.ledger.newest() {
 		return fmt.Errorf("%v has no status: %v", p, err)
 	}
+	a.checkKnown(status)
 	for _, server := range a.servers {
 		var peer *pb.Peer
 		if i := slices.IndexFunc(roster, func(m *pb.Peer) bool { return m.Name == server.name }); i >= 0 {

@@ -56,6 +56,40 @@ func movePartitions(a *actor) {
 			a.shift()
 		}
 	}
+	if a.plan.anyFactor && !a.oneIn(3) {
+		a.regret()
+	}
+}
+
+// regret demotes or drains a member with a replica, and cancels the moves before they can end.
+func (a *actor) regret() {
+	all, _ := a.placements()
+	if all == nil {
+		return
+	}
+	id := oneOf(a.sim, oneOf(a.sim, all...).Members...)
+	voters := a.serversWith(pb.Peer_VOTER)
+	i := slices.IndexFunc(voters, func(server *simServer) bool { return server.id == id })
+	if i < 0 {
+		return
+	}
+	kind := "demotions cancelled"
+	if a.oneIn(3) {
+		kind = "drains cancelled"
+		if a.rebalance("drains", &pb.RebalanceRequest{Drain: voters[i].name}) != nil {
+			return
+		}
+	} else {
+		voters[i].role = pb.Peer_LEARNER
+		a.reconcile()
+	}
+	if a.cancelMoves() != nil {
+		return
+	}
+	all, _ = a.placements()
+	if slices.ContainsFunc(all, func(r engine.Replicas) bool { return r.Placed && slices.Contains(r.Members, id) }) {
+		a.note(kind, voters[i])
+	}
 }
 
 // shift begins or cancels moves.

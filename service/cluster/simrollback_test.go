@@ -165,7 +165,11 @@ func (a *actor) checkLoud(p *process) error {
 func (a *actor) warns(p *process, text string) bool {
 	var status *pb.Status
 	err := a.call(p, patience, func(ctx context.Context) error { status = p.engine.Status(ctx); return nil })
-	return err == nil && strings.Contains(fmt.Sprint(status.Warnings), text)
+	if err != nil {
+		return false
+	}
+	a.checkKnown(status)
+	return strings.Contains(fmt.Sprint(status.Warnings), text)
 }
 
 // compareServed returns an error if two replicas differ at an offset. If they are a majority, they

@@ -40,6 +40,7 @@ func (a *actor) auditStatus(p *process) *pb.Status {
 	if err != nil || !reflect.DeepEqual(before, after) {
 		return nil
 	}
+	a.checkKnown(status)
 	for n, r := range after.replicas {
 		if !r.Placed || r.Moving || status.Moves > 0 {
 			continue

@@ -95,6 +95,9 @@ func moveOnTightDisks(a *actor) {
 	a.eventually("end its moves, or say why they wait", a.explainsMoves)
 	a.takeAppends("on tight disks")
 	a.note("changes on tight disks")
+	if !a.oneIn(3) {
+		a.addMembersForRoom()
+	}
 	a.freeDisks()
 }
 
