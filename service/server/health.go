@@ -25,7 +25,18 @@ func (s *Server) unready() string {
 }
 
 // checkDisk looks at each partition. So the watches share one call in each period.
-func (s *Server) checkDisk() { s.failed.Store(s.hasEngine() && s.config.Engine.Err() != nil) }
+func (s *Server) checkDisk() {
+	if !s.hasEngine() {
+		return
+	}
+	s.failed.Store(s.config.Engine.Err() != nil)
+	free, total := s.config.Engine.Inodes()
+	s.lacksInodes.Store(total > 0 && free < minInodes)
+}
+
+// With fewer inodes, the first append to a partition fails. No reserve keeps any for a trim or a start, as it does for
+// bytes. The status warns much earlier.
+const minInodes = 8
 
 // unreadyAsChecked is unready with the last result of checkDisk.
 func (s *Server) unreadyAsChecked() string {
@@ -36,6 +47,8 @@ func (s *Server) unreadyAsChecked() string {
 		return starting
 	case s.failed.Load():
 		return "a call to the disk has failed: see the server's log, and restart it"
+	case s.lacksInodes.Load():
+		return "the disk has run out of inodes: delete other files on it, or delete a log"
 	case s.config.Engine.ClusterID() == "":
 		return notAdded
 	case !s.inTouch(s.config.Engine.Coordinator()):

@@ -28,7 +28,13 @@ func TestADiskWithoutInodesShowsBeforeAnAppendFails(t *testing.T) {
 	require.Contains(t, r.curl("GET /v1/status", ""), "only 0 of 200 inodes left")
 	require.Zero(t, r.metric("tidemark_disk_ok"))
 	require.Zero(t, r.metric("tidemark_disk_free_inodes"))
-	require.Equal(t, "200 ok", r.curl("GET /readyz", ""), "reads and deletions must still reach it")
+	require.Contains(t, r.curl("GET /readyz", ""), "503 the disk has run out of inodes")
+
+	for i := range 9 {
+		require.NoError(t, os.Remove(filepath.Join(others, fmt.Sprint(i))))
+	}
+	require.Contains(t, r.curl("GET /v1/status", ""), "only 9 of 200 inodes left")
+	require.Equal(t, "200 ok", r.curl("GET /readyz", ""))
 
 	require.NoError(t, os.RemoveAll(others))
 	require.NotContains(t, r.curl("GET /v1/status", ""), "inodes")

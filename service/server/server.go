@@ -138,6 +138,8 @@ type Server struct {
 
 	refusedCalls share.Refusals
 
+	failed, lacksInodes atomic.Bool // the last result of checkDisk
+
 	appendRate, readRate *budget.Rate // set by New; nil: no limit
 
 	// A batch may take far more than a read has booked. This bounds the reads that may meet one.
@@ -152,7 +154,6 @@ type Server struct {
 
 	resigned atomic.Bool
 	stopping atomic.Bool
-	failed   atomic.Bool  // the last result of checkDisk
 	admitted atomic.Int64 // calls
 	watches  atomic.Int32 // streams of grpc.health.v1
 	warnedAt atomic.Int64 // Unix time of the last warning of warnOfSeconds
