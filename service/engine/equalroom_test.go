@@ -144,12 +144,21 @@ func TestLaterMemberKeepsItsVotesAndNoticesTheirLoss(t *testing.T) {
 	})
 }
 
+// eagerDisk wants fileless replicas even if few are new at once, as in a move.
+type eagerDisk struct{ *waltest.Disk }
+
+func (eagerDisk) WantsFileless() bool { return true }
+
 func TestMovedReplicasHaveFiles(t *testing.T) {
 	config := withPartitions(filelessFrom)
 	config.ReplicationFactor = new(uint32(3))
 	withTunedFleet(t, 3, tuning{}, config, func(f *fleet) {
 		c := f.nodes[2]
 		c.wipe()
+		require.NoError(t, c.stop())
+		c.options.Disk.Files = eagerDisk{c.disk}
+		c.open()
+		f.update(func(f *fleet) { f.running[c.name] = c.Engine })
 		require.NoError(t, f.nodes[0].AddMember(ctx, &pb.AddMemberRequest{Id: "c", Replace: true}))
 		f.rest()
 		require.Len(t, c.names(dirOfA), filelessFrom, "a vote file has a replica with a generation")
