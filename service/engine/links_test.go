@@ -71,6 +71,7 @@ func TestMemberWaitsForTheDiskOfALinkedLog(t *testing.T) {
 	require.NoError(t, os.Rename(target, target+" unmounted"))
 	_, err := Open(r.options)
 	require.ErrorContains(t, err, "is a link to "+target)
+	require.Contains(t, r.verifyPartition(0).Findings[0].Advice, "remove the link")
 	require.NoError(t, os.Rename(target+" unmounted", target))
 	r.open()
 	require.NoError(t, checkValues(r.a(), 0, 1))

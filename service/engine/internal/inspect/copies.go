@@ -148,6 +148,9 @@ func (c *partitionCheck) forMember() Report {
 		return *r
 	}
 	r.Member = d.Identity().Name
+	if c.store.CheckLink(c.Location) != nil { // the member does not start, so no repair follows
+		return *r
+	}
 	replica, p := raft.ReplicaID(d.Identity().MemberID, r.Generation), c.slot.Placement()
 	former := isListed(c.slot.Log) && c.slot.ReplicaOn(d.Identity().MemberID) != replica
 	if err := c.CheckMark(c.store); err != nil && !former {
