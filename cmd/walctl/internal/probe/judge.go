@@ -19,7 +19,7 @@ const useLocal = "Put the log on a local disk with ext4 or XFS."
 var families = []family{
 	{types: "ext4 ext3 xfs btrfs apfs", level: OK},
 	{"f2fs", Warning,
-		"In tests, 2 of 113 power cuts lost acknowledged records there. The cause is not known.", useLocal},
+		"Linux can end a sync too early there. In tests with Linux 6.12, power cuts lost acknowledged records.", useLocal},
 	{"zfs bcachefs jfs nilfs2 reiserfs ntfs ntfs3 hfs hfsplus", Note,
 		"It should suit the log, but Tidemark is not tested on it.", ""},
 	{"tmpfs ramfs devtmpfs rootfs", Bad,
