@@ -61,6 +61,19 @@ install_packages() {
 	DEBIAN_FRONTEND=noninteractive "${in_turn[@]}" apt-get install -y -qq --no-install-recommends "$@" >/dev/null
 }
 
+# need_goreleaser puts GoReleaser and bsdtar into the PATH. It installs them into the user's cache, and waits if another part does so.
+need_goreleaser() {
+	local tools=${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-goreleaser-2.11.2
+	PATH+=:$tools/bin
+	mkdir -p "${tools%/*}"
+	(
+		flock 9
+		[ ! -x "$tools/bin/goreleaser" ] || exit 0
+		command -v micromamba >/dev/null || fail 'there is no micromamba, which installs GoReleaser'
+		micromamba create --quiet --yes --prefix "$tools" --override-channels --channel conda-forge goreleaser=2.11.2 libarchive
+	) 9>"$tools.lock"
+}
+
 # need_test_programs installs the small programs that go test ./... calls, in any published module.
 need_test_programs() {
 	need "$(go env CC)" gcc libc6-dev # for -race

@@ -28,6 +28,7 @@ describe() {
 readonly log='go.mod go.sum wal segment index recovery internal :!internal/arch :!internal/compat :!internal/testreport'
 readonly root="$log cmd examples fuzz bench :!fuzz/mutants :!fuzz/model :!bench/engines :!bench/peers"
 readonly below_service="$log adapter/etcdraft adapter/prometheus adapter/s3"
+readonly deployment='.goreleaser.yaml .ci/notices service/deploy :!service/deploy/chart :!service/deploy/*_test.go service/cmd/tidemark/banner.go service/cmd/tidemark/serve.go service/cmd/tidemark/systemd.go service/internal/hangup'
 readonly everything='*.go *go.mod *go.sum *go.work'
 
 part gate 'the gate itself, so that a release has passed both' 'bash .ci/run' ''
@@ -50,6 +51,7 @@ part simulation 'the cluster with 1,000 seeds, and 3,000 with transactions' simu
 part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"
 part rig 'each row of the fault rig, at a tenth of its size' 'rig 0.1 227d60c6' service/faults "$below_service service"
 part deploy 'the unit, the chart and the Compose file as processes, and updates on the API server of Kubernetes' deployments service/deploy "$below_service service"
+part guest 'the packages under systemd, and the Compose file under Docker, in an emulated Debian' 'in_guest unit compose' "$deployment"
 part tagging 'a release in a scratch clone, with its packages' 'bash .ci/try-release' '.ci .goreleaser.yaml *go.mod *go.sum *go.work'
 part race-log 'the race detector for the core' 'race .' "$root"
 part race-adapters 'the race detector for the adapters' race_adapters adapter "$log"
@@ -88,6 +90,10 @@ done
 for name in ext4-ordered ext4-writeback ext4-journal ext4-no-journal xfs; do
 	long_part power-$name '500 power cuts' "power_cuts -cuts 500 -powerfs $name" fuzz/kill "$log"
 done
+for name in ext4 xfs btrfs; do
+	long_part guest-power-$name 'power cuts below the file system: 100 for a log, and 30 for a server' "guest_power_cuts $name" service/deploy/guest "$log service/engine"
+done
+long_part guest-errors 'failed writes in chosen files of a log and a server, on ext4 and XFS' guest_write_errors service/deploy/guest "$log service/engine"
 # Together they try more than 100 million inputs.
 for target in OpenDir:13m Rescue:13m RecoverStructured:13m OpScript:13m StreamOps:13m CrashScript:1000000x ReaderTail:1000000x \
 	FrameDecode:20000000x GroupDecode:20000000x SegmentHeader:24000000x Front:20000000x IndexDecode:8000000x Differential:1000000x; do
@@ -308,6 +314,12 @@ deployments() {
 	need systemd-analyze systemd
 	service/deploy/test.sh
 }
+
+in_guest() { bash service/deploy/guest/run.sh "$@"; }
+
+guest_power_cuts() { in_guest "power unsynced $1 20 10" "power log $1 100 100" "power server $1 20 30"; }
+
+guest_write_errors() { in_guest 'sync-errors ext4' 'sync-errors xfs'; }
 
 # race DIR tests a module with the race detector. The tests of the night stay out, since it distorts time.
 # The race detector keeps a core busy for each test. With more tests than cores, servers miss their timeouts.

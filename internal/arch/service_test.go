@@ -117,6 +117,7 @@ var serviceDiagram = []row{
 	{"internal/gather", ""},
 	{"internal/sockets", ""},
 	{"deploy", ""},                      // only tests
+	{"deploy/guest/cuts", ""},           // for tests
 	{"internal/access", ""},             // for tests
 	{"internal/apache/conformance", ""}, // only tests
 	{"internal/kill", ""},               // for tests
