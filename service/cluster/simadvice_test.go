@@ -211,9 +211,10 @@ func (s *sim) addVoter(rack string) {
 }
 
 // addMembersForRoom obeys the moves that wait for room, and frees no space. It repeats the rebalance,
-// since a plan passes over a member that does not answer.
+// since a plan passes over a member that does not answer. If the wait lasts, it adds another member,
+// since the first may have taken the place of one that is leaving.
 func (a *actor) addMembersForRoom() {
-	helped := map[string]bool{} // the members that have got a neighbour
+	nextHelp := map[string]time.Duration{} // by the member that lacks room
 	a.eventually("end the waits for room with new members", func() error {
 		status, err := a.freshStatus()
 		if err != nil {
@@ -225,8 +226,8 @@ func (a *actor) addMembersForRoom() {
 		}
 		line := status.Warnings[i]
 		for name := range strings.SplitSeq(waitsForRoom.FindStringSubmatch(line)[1], " and ") {
-			if !helped[name] {
-				helped[name] = true
+			if a.now() >= nextHelp[name] {
+				nextHelp[name] = a.now() + 30*time.Second
 				a.addVoter(a.server(name).rack)
 				a.note("members added for room", name)
 			}
