@@ -131,6 +131,39 @@ func TestRebuildExcusesNoPartitionThatAGroupHasRead(t *testing.T) {
 	r.takesFirst(1)
 }
 
+func TestPartitionIsNotEmptyOnceAGroupHasReadIt(t *testing.T) {
+	for name, commit := range map[string]func(*rig){
+		"plain":         func(r *rig) { r.commitOffset(0, 1) },
+		"transactional": func(r *rig) { r.app("x").offer("a/0=1").commit() },
+	} {
+		for _, partitions := range []uint32{1, filelessFrom} {
+			t.Run(fmt.Sprint(name, " ", partitions), func(t *testing.T) {
+				r, older := onFiles(t, withPartitions(partitions)), t.TempDir()
+				require.NoError(t, r.Close())
+				require.NoError(t, os.CopyFS(older, os.DirFS(r.path(".."))))
+				r.open()
+				r.takesFirst(0)
+				commit(r)
+				require.NoError(t, r.Close())
+				require.NoError(t, os.RemoveAll(r.path("..")))
+				require.NoError(t, os.CopyFS(r.path(".."), os.DirFS(older)))
+
+				for range 2 {
+					require.Equal(t, Damaged, r.verifyPartition(0).Verdict, "an older copy passes for empty")
+					r.open()
+					r.hasLost(0)
+					commit(r)
+					require.NoError(t, r.Close())
+				}
+				r.open()
+				require.NoError(t, r.DeleteGroup("g"))
+				r.restart()
+				r.takesFirst(0)
+			})
+		}
+	}
+}
+
 func TestOffsetBeyondTheEndIsNamedAndStopsNothing(t *testing.T) {
 	r := onFiles(t, withPartitions(filelessFrom))
 	r.commitOffset(1, 1)

@@ -48,7 +48,7 @@ func (t Tenant) CommitOffsets(group string, offsets []*pb.GroupOffset) error {
 	if err := t.e.Coordinator().Err(storage.MetaName); err != nil {
 		return err
 	}
-	change, err := consumers.CommitOffsets(t.e.meta.Find, group, offsets)
+	change, err := t.e.logs.CommitOffsets(group, offsets)
 	if err != nil {
 		return err
 	}

@@ -5,12 +5,13 @@ import (
 	"iter"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
 )
 
 // This file has what the catalog knows of the ends of partitions.
 
 // A Claim is a group's committed offset above 0. A client may commit any offset. So a claim beyond the end of a partition
-// proves a loss only together with other damage, and alone never stops that partition.
+// proves a loss only together with other damage, or if it is one of the [Proofs].
 type Claim struct {
 	Group string
 	*pb.GroupOffset
@@ -36,6 +37,34 @@ func (s *State) Claims() iter.Seq[Claim] {
 			}
 		}
 	}
+}
+
+// Proofs has a claim for each partition that certainly has had records.
+type Proofs map[provenPartition]Claim
+
+type provenPartition struct {
+	logID uint64
+	n     int
+}
+
+// Proofs returns the claims for which the server itself has seen records. Those that 227d60c6 has stored are not among them.
+func (s *State) Proofs() Proofs {
+	proofs := Proofs{}
+	for c := range s.Claims() {
+		if c.HadRecords {
+			proofs[provenPartition{s.Find(c.Log).GetLogId(), int(c.Partition)}] = c
+		}
+	}
+	return proofs
+}
+
+// CheckEmpty returns an error if partition n of a log must not be empty. The name is for that error.
+func (p Proofs) CheckEmpty(name string, logID uint64, n int) error {
+	c, isProven := p[provenPartition{logID, n}]
+	if !isProven {
+		return nil
+	}
+	return reason.New(reason.Corrupt, "%s is empty, but it has had records, and %v; run tidemark verify", name, c)
 }
 
 // HadRecords is a storage.Witness. It knows the claims, and the ends of the last restore.

@@ -21,6 +21,7 @@ type proofs struct {
 	lacksJournal bool                          // it is missing, damaged, or another one
 	awaited      map[string]string             // by the directory of a write-ahead log: a lost segment with records in the journal
 	claims       map[partitionID]catalog.Claim // the highest of each partition; only on a single server
+	notEmpty     catalog.Proofs                // only on a single server
 	mayRebuild   map[uint64]bool               // by the id of a log; filled on demand
 }
 
@@ -77,6 +78,7 @@ func (d *directory) readClaims(m *catalog.State) {
 		return
 	}
 	d.Witness, d.claims = m.HadRecords, map[partitionID]catalog.Claim{}
+	d.notEmpty = m.Proofs()
 	for c := range m.Claims() {
 		if at := (partitionID{c.Log, int(c.Partition)}); c.Offset > d.claims[at].GetOffset() {
 			d.claims[at] = c
@@ -157,6 +159,10 @@ func (c *partitionCheck) checkClaim() {
 	}
 	if r.Verdict == Damaged {
 		r.note("%s: %v.", c.Name, claim)
+		return
+	}
+	if err := c.directory.notEmpty.CheckEmpty(c.Name, c.slot.Log.LogId, c.slot.N); err != nil && r.Next == 0 && c.directory.AcceptedLoss(c.Location) == "" {
+		r.add(findingOf(err, nil))
 		return
 	}
 	r.add(Finding{

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/consumers"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
@@ -245,6 +246,22 @@ func (s *Set) Clean(ctx context.Context) {
 			s.Cleaner.CompactIfDue(ctx, p)
 		}
 	}
+}
+
+// CommitOffsets is [consumers.CommitOffsets]. On a single server, it also notes which of the partitions have had records.
+// A client may make an offset up, but not that note. So it proves a loss: see [catalog.State.Proofs].
+func (s *Set) CommitOffsets(group string, offsets []*pb.GroupOffset) (*consumers.Change, error) {
+	change, err := consumers.CommitOffsets(s.Catalog.Find, group, offsets)
+	if err != nil || s.Dir.Identity().MemberID != 0 {
+		return change, err
+	}
+	for _, o := range change.Command.GetCommitOffsets().Offsets {
+		if log := s.byName()[o.Log]; log != nil && log.command.LogId == change.LogID(o.Log) && int(o.Partition) < len(log.partitions) {
+			bounds, err := log.partitions[o.Partition].Bounds()
+			o.HadRecords = bounds.HighWatermark > 0 || reason.Of(err) == reason.Corrupt // a repeated commit must not erase the proof
+		}
+	}
+	return change, nil
 }
 
 // Doubts names the partitions of a single server that end before a group's offset, or the first few of them. A member

@@ -53,6 +53,9 @@ func (p *local) begin(withFiles func() error) error {
 	if err != nil {
 		return err
 	}
+	if isFileless && p.ifEmpty != nil {
+		return p.ifEmpty
+	}
 	if isFileless {
 		return p.BeginWithoutWAL()
 	}

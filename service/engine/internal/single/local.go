@@ -29,6 +29,7 @@ type local struct {
 	number   int
 	fileless *storage.Fileless           // of its log
 	first    atomic.Pointer[firstAppend] // nil unless one is under way
+	ifEmpty  error                       // nil unless the meta log proves that it has had records
 
 	leader   partition.Leader
 	backlog  *backlog
@@ -43,6 +44,7 @@ func (s *Server) newLocal(c *pb.LogCommand, n int) *local {
 	p := &local{server: s, number: n, fileless: s.dir.Fileless(c.LogId), leader: s.Coordinator(), backlog: &s.backlog}
 	p.Log = partition.New(s.set.Env(p.admit), s.dir.Locate(c, n), c.Config, p)
 	p.Of = p.Files
+	p.ifEmpty = s.proofs.CheckEmpty(p.Name, c.LogId, n)
 	p.SetLeader(partition.Leadership{Term: partition.LocalTerm, Here: true})
 	return p
 }
@@ -59,6 +61,10 @@ func (p *local) open() error {
 	}
 	p.SetWAL(log)
 	err = p.Recover(saved)
+	bounds, _ := p.Bounds() // it fails only after Close
+	if err == nil && bounds.Next == 0 && p.ifEmpty != nil && p.server.dir.AcceptedLoss(p.Location) == "" {
+		err = p.ifEmpty
+	}
 	if err == nil { // a copy of a running server may still list it
 		err = storage.Translate(p.Name, p.fileless.Remove(p.number))
 	}
@@ -67,7 +73,6 @@ func (p *local) open() error {
 		log.Close()
 		return err
 	}
-	bounds, _ := p.Bounds() // it fails only after Close
 	p.server.dir.NoteLoss(p.Location, log, fmt.Sprint("offset ", bounds.Next))
 	return nil
 }

@@ -38,6 +38,8 @@ type Server struct {
 	turns    chan struct{}  // a semaphore for the partitions that open or make their files, which takes descriptors
 	starting sync.WaitGroup // of openRest
 
+	proofs catalog.Proofs // as of the start
+
 	byPrincipal, byLog gate.Named // see decide; they come before Mutex
 	deciding           sync.WaitGroup
 	closing            gate.Mutex
@@ -53,6 +55,7 @@ func Open(set *logset.Set) (_ *Server, err error) {
 	s.time, err = set.Catalog.Replay(s.MetaLog.Records, s.MetaLog.FirstLSN(), catalog.NoRaft)
 	view := set.Catalog.View()
 	s.dir.Witness = set.Catalog.HadRecords
+	s.proofs = set.Catalog.Proofs()
 	if err = storage.Translate(storage.MetaName, err); err == nil {
 		err = s.sweep(view)
 	}

@@ -102,7 +102,7 @@ type Offsets struct {
 // AddOffsets is Add for offsets. It checks them as a commit of the group would, since nothing can refuse them later.
 func (c *Coordinator) AddOffsets(ctx context.Context, p transactors.Producer, o Offsets) error {
 	findLog := c.config.Logs.Catalog.Find
-	commit, err := consumers.CommitOffsets(findLog, o.Group, o.Offsets)
+	commit, err := c.config.Logs.CommitOffsets(o.Group, o.Offsets)
 	if err := cmp.Or(err, consumers.CheckName(o.Group)); err != nil {
 		return err
 	}

@@ -888,8 +888,10 @@ type GroupOffset struct {
 	Offset    uint64                 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
 	Metadata  string                 `protobuf:"bytes,4,opt,name=metadata,proto3" json:"metadata,omitempty"`
 	// Only Kafka clients set and get these.
-	LeaderEpoch   *int32 `protobuf:"varint,5,opt,name=leader_epoch,json=leaderEpoch,proto3,oneof" json:"leader_epoch,omitempty"`
-	Negative      *int64 `protobuf:"zigzag64,6,opt,name=negative,proto3,oneof" json:"negative,omitempty"` // stands in for offset. The other protocols see no offset then
+	LeaderEpoch *int32 `protobuf:"varint,5,opt,name=leader_epoch,json=leaderEpoch,proto3,oneof" json:"leader_epoch,omitempty"`
+	Negative    *int64 `protobuf:"zigzag64,6,opt,name=negative,proto3,oneof" json:"negative,omitempty"` // stands in for offset. The other protocols see no offset then
+	// A single server stores this if the partition had records at the commit. Clients neither set nor get it.
+	HadRecords    bool `protobuf:"varint,7,opt,name=had_records,json=hadRecords,proto3" json:"had_records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -964,6 +966,13 @@ func (x *GroupOffset) GetNegative() int64 {
 		return *x.Negative
 	}
 	return 0
+}
+
+func (x *GroupOffset) GetHadRecords() bool {
+	if x != nil {
+		return x.HadRecords
+	}
+	return false
 }
 
 type CommitOffsetsRequest struct {
@@ -3414,14 +3423,16 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x0fListLogsRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\"=\n" +
 	"\x10ListLogsResponse\x12)\n" +
-	"\x04logs\x18\x01 \x03(\v2\x15.commitlog.v1.LogInfoR\x04logs\"\xd8\x01\n" +
+	"\x04logs\x18\x01 \x03(\v2\x15.commitlog.v1.LogInfoR\x04logs\"\xf9\x01\n" +
 	"\vGroupOffset\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x04R\x06offset\x12\x1a\n" +
 	"\bmetadata\x18\x04 \x01(\tR\bmetadata\x12&\n" +
 	"\fleader_epoch\x18\x05 \x01(\x05H\x00R\vleaderEpoch\x88\x01\x01\x12\x1f\n" +
-	"\bnegative\x18\x06 \x01(\x12H\x01R\bnegative\x88\x01\x01B\x0f\n" +
+	"\bnegative\x18\x06 \x01(\x12H\x01R\bnegative\x88\x01\x01\x12\x1f\n" +
+	"\vhad_records\x18\a \x01(\bR\n" +
+	"hadRecordsB\x0f\n" +
 	"\r_leader_epochB\v\n" +
 	"\t_negative\"a\n" +
 	"\x14CommitOffsetsRequest\x12\x14\n" +

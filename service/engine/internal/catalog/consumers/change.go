@@ -56,6 +56,9 @@ func CommitOffsets(findLog FindLog, group string, offsets []*pb.GroupOffset) (*C
 	return &Change{Group: group, Command: command, logIDs: logIDs}, nil
 }
 
+// LogID returns the id that a log of a commit had when the change was made.
+func (c *Change) LogID(log string) uint64 { return c.logIDs[log] }
+
 // DeleteOffsets returns the change that drops offsets. It skips unknown partitions.
 func DeleteOffsets(findLog FindLog, group string, offsets []*pb.GroupOffset) *Change {
 	var known []*pb.GroupOffset
