@@ -249,8 +249,8 @@ const loadSaved = "tidemark append --log NEW --records -f saved.json"
 func (d dataArgument) salvage(r engine.Report, partition string) []string {
 	if r.Log == "" {
 		return []string{
-			"Start a server on a new directory. Then copy each log of the table, such as #1:",
-			fmt.Sprintf("  tidemark dump %s --log '#1' --json > saved.json", d.arguments(r)), "  " + loadSaved,
+			"Start a server on a new directory. Then copy each row of the table to a log of its own, as for partition 0 of #1:",
+			fmt.Sprintf("  tidemark dump %s --log '#1' --partition 0 --json > saved.json", d.arguments(r)), "  " + loadSaved,
 		}
 	}
 	return []string{

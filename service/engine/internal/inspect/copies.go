@@ -122,7 +122,7 @@ func offerCopies(generations []uint64) string {
 // now is the meta log after the check, unless unknown is set.
 func (c *partitionCheck) isStillNeeded(now *catalog.State, unknown error) bool {
 	d, log := c.directory, c.slot.Log
-	if unknown == nil {
+	if unknown == nil && isListed(log) {
 		s := logs.Slot{Log: now.Find(log.Log), N: c.slot.N}
 		if s.Log.GetLogId() != log.LogId {
 			return false
