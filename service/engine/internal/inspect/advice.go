@@ -29,6 +29,14 @@ func repairAdvice(dir string) string {
 		"That undoes a flipped bit. Do not add -accept-loss: it drops all later records too. If the damage stays:\n%s", dir, wayBack)
 }
 
+// repairAdvice offers no repair of a log for which the journal waits, since walctl refuses to change that log.
+func (d *directory) repairAdvice(dir string) string {
+	if d.awaited[dir] != "" {
+		return restoreAdvice
+	}
+	return repairAdvice(dir)
+}
+
 func rebuildAdvice(list *storage.Fileless) string {
 	return fmt.Sprintf("%s\nOnly if you know that no partition of this log without files has ever had a record, run instead: %s",
 		restoreAdvice, list.RebuildCommand())

@@ -375,7 +375,7 @@ func findingOf(err error, offsets *Span) Finding {
 	}
 	f.Problem = strings.TrimSuffix(f.Problem, "; run tidemark verify")
 	switch r := cmp.Or(reason.Of(err), storage.ReasonOf(err)); {
-	case r == reason.Corrupt || errors.Is(err, fs.ErrNotExist):
+	case r == reason.Corrupt || errors.Is(err, fs.ErrNotExist) || errors.Is(err, recovery.ErrUnwritten):
 		f.Verdict, f.Advice = Damaged, restoreAdvice
 	case errors.Is(err, wal.ErrUnreadable):
 		f.Advice = sectorAdvice

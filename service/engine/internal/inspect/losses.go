@@ -168,7 +168,7 @@ func (c *partitionCheck) checkClaim() {
 	r.add(Finding{
 		Verdict: Doubtful, Problem: claim.Doubt(c.Name, r.Next),
 		Advice: "To go on, start the server, and move the group with tidemark groups reset. Until then, it skips new records.\n" +
-			"If a part of the directory was replaced by an older copy, those records are lost. To get them back:\n" + wayBack,
+			"If a part of the directory was replaced by an older copy, those records are lost, and new ones reuse their offsets. To get them back:\n" + wayBack,
 	})
 }
 

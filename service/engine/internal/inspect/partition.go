@@ -84,6 +84,7 @@ func flaws(on wal.FS, dir string, plan *recovery.Plan) (found []Finding) {
 		found = append(found, Finding{
 			Verdict: Doubtful, Problem: plan.Report.CutPath + " ends in an interrupted write, or in damaged records",
 			Advice: fmt.Sprintf("If a server is running, verify again. After a crash this is common, and the next start cuts that end off.\n"+
+				"If the disk has damaged acknowledged records there, they are lost, and new ones reuse their offsets.\n"+
 				"Before that start, run: walctl repair %q", dir),
 		})
 	}
@@ -181,7 +182,7 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 	}
 	switch {
 	case refusal != nil && c.report.Verdict != Damaged:
-		c.report.add(Finding{Verdict: Damaged, Problem: refusal.Error(), Advice: repairAdvice(c.WALDir)})
+		c.report.add(Finding{Verdict: Damaged, Problem: refusal.Error(), Advice: c.directory.repairAdvice(c.WALDir)})
 	case isWhole && plan.Report.Last < c.saved.LSN:
 		c.report.add(Finding{
 			Verdict: Damaged, Offsets: &Span{c.report.Next, &c.saved.Next},
@@ -258,7 +259,7 @@ func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, whole bo
 		case piece.Kind == recovery.PieceGap:
 			f := findingOf(piece.Why, nil)
 			if f.Verdict == Damaged {
-				f.Advice = repairAdvice(c.WALDir)
+				f.Advice = c.directory.repairAdvice(c.WALDir)
 			}
 			if piece.Last >= piece.LSN {
 				f.Offsets, c.lastLost = c.lose(), piece.Last

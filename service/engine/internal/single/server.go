@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"sync"
 	"time"
@@ -53,6 +54,9 @@ func Open(set *logset.Set) (_ *Server, err error) {
 		return nil, err
 	}
 	s.time, err = set.Catalog.Replay(s.MetaLog.Records, s.MetaLog.FirstLSN(), catalog.NoRaft)
+	if storage.ReasonOf(err) == reason.Corrupt {
+		err = fmt.Errorf("%w; run tidemark verify", err)
+	}
 	view := set.Catalog.View()
 	s.dir.Witness = set.Catalog.HadRecords
 	s.proofs = set.Catalog.Proofs()

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/tidemark/tidemark/service/compact"
@@ -272,11 +273,12 @@ func (d *Dir) CheckUnused() error {
 	if err != nil {
 		return err
 	}
+	if slices.Contains(names, LogsDir) {
+		return d.MissingIdentity()
+	}
 	for _, name := range names {
 		switch {
 		case name == metaDir, name == journal.Dir, name == identityFile+files.TempSuffix, name == restoringFile, isOfFileSystem(name):
-		case name == LogsDir:
-			return d.MissingIdentity()
 		default:
 			return fmt.Errorf("%s is not a data directory, and not empty: it has %q", d.Path, name)
 		}

@@ -18,7 +18,8 @@ import (
 
 // RestoreAdvice is the only way back for a single server. Each file fits only the others of the same moment, and no
 // check notices every older one.
-const RestoreAdvice = "Run tidemark restore with a backup, or replace the whole data directory by a copy. Either loses all later records. " +
+const RestoreAdvice = "Run tidemark restore with a backup, or replace the whole data directory by a copy. " +
+	"Either loses all later records, and new ones reuse their offsets. " +
 	"Never put back only a part of the directory, such as the journal, the meta log or a partition"
 
 // A Witness knows which partitions of a log have had records, from other sources than their files. It returns a
