@@ -46,7 +46,7 @@ part wine 'the log and walctl for Windows' 'bash .ci/wine ./wal/... ./segment ./
 part processors 'the format and recovery on arm64, 386 and s390x, which continue the logs of each other' on_other_processors 'index segment recovery fuzz :!fuzz/mutants' "$log cmd"
 part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter .ci/seaweedfs' "$log cmd service"
 part collector "the OpenTelemetry collector's own tests on adapter/otel, and a real collector with 20 kills and with unreadable items" with_collector 'adapter/otel bench/engines/otel bench/engines/internal/baddisk bench/engines/go.mod' "$log adapter/compress"
-part service 'the server at scale ci, with Chromium and real write errors' service_at_ci 'service docs/cluster' "$below_service"
+part service 'the server at scale ci, with Chromium, real write errors and the obedient operator' service_at_ci 'service docs/cluster' "$below_service cmd"
 part simulation 'the cluster with 1,000 seeds, and 3,000 with transactions' simulations service/cluster "$below_service service"
 part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"
 part rig 'each row of the fault rig, at a tenth of its size' 'rig 0.1 227d60c6' service/faults "$below_service service"
@@ -111,6 +111,8 @@ for n in 0 1 2 3 4 5 6 7 8 9; do
 done
 long_part transactions '50,000 seeds of the cluster with transactions' \
 	"go test -C service ./cluster $long_test -run ^TestTransactions\$" service/cluster "$below_service service"
+long_part server-advice "the server's advice, after each damage to each file" \
+	"go test -C service ./cmd/tidemark $long_test -run AnOperatorWhoObeys" service "$below_service cmd"
 long_part conformance "over 100,000 requests, compared with Apache Kafka's answers" long_conformance 'service/internal/apache service/internal/kafka' "$below_service service"
 long_part full-rig 'each row of the fault rig, at its full size' 'rig 1 2797597 c99afd1c 227d60c6' service/faults "$below_service service"
 

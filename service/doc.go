@@ -16,6 +16,7 @@
 //	internal/kill      SIGKILL loses and repeats no acknowledged record, and reuses no offset that was read.
 //	engine             The same holds for simulated power cuts (-run PowerCuts), also for the commits
 //	                   of groups, during compaction, and with many partitions.
+//	internal/operator  After damage to any file, the advice loses no record without saying so.
 //	internal/kafka     Each protocol reads what the others wrote. A producer may be cut off after any
 //	                   byte of an answer. franz.sh runs franz-go's own tests of groups and transactions.
 //	internal/apache    Apache Kafka's clients, Streams, Connect and MirrorMaker work. The server answers
