@@ -105,7 +105,7 @@ func TestDoubtfulOffsetsAreMarked(t *testing.T) {
 
 func TestStatusSaysWhyAClusterStands(t *testing.T) {
 	const noMajority = "b does not answer; no majority: 1 of 2 voters up, and appends need 2; " +
-		"start the voters that are down; if they run, read their logs; " +
+		"start the voters that are down; if they run, read their logs, and run tidemark verify on this member; " +
 		`if their peer addresses have changed, run "tidemark members add NAME NEWADDRESS" for each; ` +
 		`if they are lost for good, restart a survivor with --elect manual, and see "tidemark promote NAME --force --dry-run"`
 	for want, members := range map[string][]*client.Member{

@@ -107,7 +107,7 @@ func clusterProblems(status *client.Status) (problems []string) {
 		problems = append(problems, fmt.Sprintf("%d of %d voters up, and the logs on all members need %d", up, voters, voters/2+1), "start the voters that are down")
 	case 2*up <= voters:
 		problems = append(problems, fmt.Sprintf("no majority: %d of %s up, and appends need %d", up, count(uint64(voters), "voter"), voters/2+1),
-			"start the voters that are down; if they run, read their logs",
+			"start the voters that are down; if they run, read their logs, and run tidemark verify on this member",
 			"if their peer addresses have changed, run \"tidemark members add NAME NEWADDRESS\" for each", adviceOnLostVoters(status))
 	case promotedIsDown:
 		problems = append(problems, "start the promoted member, or choose another with \"tidemark promote NAME\"")

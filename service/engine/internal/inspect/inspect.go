@@ -310,6 +310,7 @@ func (d *directory) verifyMeta() (Report, []*pb.LogCommand) {
 		return report, onDisk
 	}
 	d.readClaims(m)
+	d.checkIdentity(&report)
 	view := m.View()
 	if d.Identity().MemberID != 0 {
 		for range view.Slots {

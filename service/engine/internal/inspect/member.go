@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
@@ -65,6 +66,20 @@ func (g *storedGroup) checkBounds(dir string, first, last wal.LSN) error {
 		return fmt.Errorf("%w: %s has the entries %d to %d, want %d to %d", wal.ErrCorrupt, dir, first, last, g.Compacted+1, g.Last)
 	}
 	return nil
+}
+
+// checkIdentity compares a member's server.json, which has no checksum, with its roster. That may lack the founder,
+// and a new member too.
+func (d *directory) checkIdentity(head *Report) {
+	id := d.Identity()
+	differs := func(field, got, want string) {
+		if id.MemberID != 0 && want != "" && got != want {
+			problem := fmt.Sprintf("%s has the %s %q in server.json, and %q in its meta log", d.Path, field, got, want)
+			head.add(Finding{Verdict: Damaged, Problem: problem})
+		}
+	}
+	differs("cluster_id", id.ClusterID, rosters.PeerByID(d.roster, rosters.FounderID).GetServerId())
+	differs("server_id", id.ServerID, rosters.PeerByID(d.roster, id.MemberID).GetServerId())
 }
 
 // forMember gives a report on the meta log or the journal the advice for a member. A member must never cut its log or go back to a
