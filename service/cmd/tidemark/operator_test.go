@@ -28,7 +28,7 @@ var foundFaults = regexp.MustCompile(strings.Join([]string{
 	`stopped/meta/0+2.seg/cut`,
 	`stopped/logs/1/0/wal/0+1.seg/cut`,
 	`stopped/logs/oldest`,
-	`member/server.json/remove`,
+	`member/server.json/(remove|flip-late)`,
 }, "|"))
 
 // asOperator is set in the process that the sweep has to itself.

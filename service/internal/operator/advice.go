@@ -27,10 +27,10 @@ type sentence struct {
 // A remedy gets the match of its sentence. It returns false if the operator cannot do it, or chooses another one.
 type remedy func(c *course, n notice, words []string) bool
 
-// says takes a text in which "…" stands for any words in a line. The remedy gets the words of "[…]", and the rest of
+// says takes a text in which "…" stands for any words. The remedy gets the words of "[…]", and the rest of
 // the line at "$…". A space may be a newline.
 func says(text string, do remedy) *sentence {
-	pattern := strings.NewReplacer(`\[…\]`, `(.+?)`, `\$…`, `(?m:(.+)$)`, `…`, `.+?`, " ", `\s`).Replace(regexp.QuoteMeta(text))
+	pattern := strings.NewReplacer(`\[…\]`, `(.+?)`, `\$…`, `(?m:(.+)$)`, `…`, `(?s:.+?)`, " ", `\s`).Replace(regexp.QuoteMeta(text))
 	return &sentence{pattern: regexp.MustCompile(pattern), do: do}
 }
 
@@ -39,7 +39,8 @@ var sentences = []*sentence{
 	// A member.
 	says(`Keep the files, and let the member run. Once it meets the damage, it stops only this partition. `+
 		`If the others are a sound majority, it then copies the partition again by itself. If not, tidemark status says so, and these steps apply: `+
-		`Start the members that are down. If that is not enough, …, and start it. The last resort is tidemark promote --force for a member with a whole copy`, letItRun),
+		`Start the members that are down. If that is not enough, …, and start it. The last resort is tidemark promote --force for a member with a whole copy. `+
+		`If no member has one, the log must be made anew. Stop its producers, … --records -f FILE`, letItRun),
 	says(`If no other member has this partition, copy the readable records to a new log: tidemark dump … > saved.json tidemark append … saved.json`, nil),
 	says(`To keep records that no other member has, dump each log of the table: tidemark dump … > saved.json`, nil),
 	says(`A damaged member must not vote.`, nil),
