@@ -7,6 +7,7 @@ import (
 
 // This file has all sentences that the operator understands.
 
+// These count wherever they stand in an output.
 var (
 	sendsToVerify  = regexp.MustCompile(`[Rr]un "?tidemark verify`)
 	deniesLoss     = regexp.MustCompile(`(?i)no (acknowledged )?record is lost|loses no record|nothing is lost`)
@@ -15,6 +16,7 @@ var (
 	hasAllRecords  = regexp.MustCompile(`has all records`)
 	restoredUpTo   = regexp.MustCompile(`It has the records that were acknowledged before (\S+Z)`)
 	isWholeAgain   = regexp.MustCompile(`(?s)repaired: .*the log is whole`)
+	offersReplace  = regexp.MustCompile(`run: tidemark members replace`)
 	waitsToBeAdded = regexp.MustCompile(`the server waits for "tidemark members add"`)
 )
 
@@ -54,10 +56,12 @@ var sentences = []*sentence{
 		`Only then move its directory away, start it on an empty one without --bootstrap, and run: $…`, replaceMember),
 	says(`If it is a member of a cluster, and a majority runs without it, move its directory away, `+
 		`start it on an empty one without --bootstrap, and run tidemark members replace with its name.`, replaceIfMember),
+	says(`is not a data directory: open data/server.json: no such file or directory`, startServer), // nothing is left to verify
+	says(`the server waits for "tidemark members add"`, addMember),
 	says(`Without a majority, discard no directory. Start or repair the other members. The last resort is: tidemark promote --force`, nil),
 
+	// The advice stands elsewhere.
 	says(`Run "tidemark verify DIR" on the server's data directory. It says what is affected, and what to do.`, nil), // see sendsToVerify
-
 	says(`Follow the steps for the journal, which stand under the meta log.`, nil),
 
 	// A start.

@@ -272,6 +272,17 @@ func repairMember(c *course, _ notice, words []string) bool {
 	return true
 }
 
+// addMember replaces the member if the refusal of "members add" says so.
+func addMember(c *course, _ notice, _ []string) bool {
+	name := members[len(members)-1]
+	out := c.run(fmt.Sprintf("tidemark members add %s %v", name, peerAddress(name)))
+	if out.exit != 0 && offersReplace.MatchString(out.text) {
+		c.obeyLine("tidemark members replace " + name)
+	}
+	c.startsNext = true
+	return true
+}
+
 func replaceIfMember(c *course, n notice, _ []string) bool {
 	return c.site.isMember && replaceMember(c, n, []string{1: "tidemark members replace " + members[len(members)-1]})
 }
