@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/transfer"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -104,7 +105,7 @@ func (l importedLine) String() string {
 	}
 	if l.Empty > 0 && l.Kind.HasStreams {
 		s += fmt.Sprintf("\nIn this set of streams, the gaps are filled with %s. To see what the streams have lost: "+
-			"walctl verify %s", words.Count(l.Empty, "empty record"), words.Quoted(l.Dir))
+			"walctl verify %s", words.Count(l.Empty, "empty record"), human.ShellWord(l.Dir))
 	}
 	if l.OldMeta && l.Kind.LostMeta != "" {
 		s += "\n" + l.Kind.LostMeta

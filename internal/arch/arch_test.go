@@ -53,7 +53,7 @@ var diagram = []row{
 		"cmd/walctl/internal/draft internal/owner internal/queuefmt internal/vfs recovery segment wal wal/streams"},
 	{"cmd/walctl/internal/draft", "internal/raftfile internal/vfs recovery segment"},
 	{"cmd/walctl/internal/content", "cmd/walctl/internal/keyring cmd/walctl/internal/logdir cmd/walctl/internal/words " +
-		"internal/archivefile internal/codec internal/kind internal/machinefmt internal/queuefmt internal/raftfile " +
+		"internal/archivefile internal/codec internal/human internal/kind internal/machinefmt internal/queuefmt internal/raftfile " +
 		"internal/streamop internal/vfs recovery segment wal wal/queue wal/streams"},
 	{"cmd/walctl/internal/keyring", "cmd/walctl/internal/decompress cmd/walctl/internal/logdir internal/codec recovery segment " +
 		"wal"},
@@ -94,7 +94,7 @@ var diagram = []row{
 	{"wal/archive", "internal/machinefmt wal wal/streams internal/codec internal/streamop wal/internal/source wal/internal/chain recovery segment internal/archivefile internal/vfs internal/kind"},
 	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/queuefmt internal/owner internal/spin segment internal/vfs"},
 	{"wal/machine", "wal/internal/reserve wal/internal/savewatch wal wal/streams wal/internal/commit wal/internal/source internal/machinefmt internal/owner internal/spin segment internal/vfs"},
-	{"wal/journal", "wal wal/internal/commit wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs internal/archivefile internal/kind"},
+	{"wal/journal", "wal wal/internal/commit wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs internal/archivefile internal/human internal/kind"},
 	{"wal/streams", "internal/machinefmt wal wal/internal/source internal/owner segment internal/codec internal/streamop internal/spin"},
 	{"wal/waltest", "wal wal/files wal/internal/savewatch internal/vfs/memfs internal/vfs"},
 	{"wal/internal/savewatch", "wal internal/vfs"},

@@ -79,7 +79,7 @@ var serviceDiagram = []row{
 	{"engine/internal/restore", ofEngine("partition dedup catalog storage") + "internal/backup internal/outcome " + messages},
 	{"engine/internal/single", ofEngine("logset partition catalog storage") + "internal/gate /internal/owner " + messages},
 	{"engine/internal/replica", ofEngine("peers partition catalog storage") + "engine/raft compact internal/gate internal/plain internal/outcome " + messages},
-	{"engine/internal/inspect", ofEngine(partsOf["partition"]+" catalog storage") + "engine/raft compact " + messages},
+	{"engine/internal/inspect", ofEngine(partsOf["partition"]+" catalog storage") + "engine/raft compact /internal/human " + messages},
 	{"engine/internal/logset", ofEngine("partition catalog storage") + "internal/outline " + messages},
 	{"engine/internal/peers", ofEngine("catalog storage") + "engine/raft internal/descriptors " + messages},
 	{"engine/internal/partition", ofEngine(partsOf["partition"]+" dedup storage") + "compact internal/expand internal/outcome " + messages},
@@ -96,7 +96,7 @@ var serviceDiagram = []row{
 	{"engine/internal/catalog/rosters", ofEngine("catalog/takeovers") + "engine/raft " + messages},
 	{"engine/internal/catalog/takeovers", messages},
 	{"engine/internal/placement", ""},
-	{"engine/internal/storage", "engine/raft compact internal/descriptors internal/gate /internal/archivefile " + messages},
+	{"engine/internal/storage", "engine/raft compact internal/descriptors internal/gate /internal/archivefile /internal/human " + messages},
 	{"engine/raft", "internal/gather " + messages},
 
 	{"compact", "internal/gate"},

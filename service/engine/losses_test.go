@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/badpage"
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/service/engine/internal/inspect"
 	"github.com/tidemark/tidemark/service/entry"
@@ -29,7 +30,8 @@ import (
 // crashedAfter is like crashedCopy. Log "a" has so many partitions, and partition 0 has 3 records in its files and
 // 3 more in the journal. older is a copy of the log's directory after early of these records. Up to one record, it is from a stop.
 func crashedAfter(t *testing.T, partitions uint32, early int) (r *rig, older string) {
-	r, older = &rig{t: t, options: Options{Dir: t.TempDir(), Reserve: -1}}, t.TempDir()
+	dir := filepath.Join(t.TempDir(), "ann's $HOME") // the commands in the advice must quote it
+	r, older = &rig{t: t, options: Options{Dir: dir, Reserve: -1}}, t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		d := waltest.New(512)
 		running := startTuned(t, Options{Dir: "data", Disk: diskOf(d), Reserve: -1}, tuning{sharing: journal.Always}, &pb.LogConfig{Partitions: partitions})
@@ -198,9 +200,9 @@ func TestServerGoesOnWithoutItsJournalOnlyOnCommand(t *testing.T) {
 		require.Equal(t, Sound, reports[2].Verdict, "it has never had files")
 		advice := fmt.Sprint(reports[0].Findings)
 		require.Contains(t, advice, "Never put back only a part")
-		require.Contains(t, advice, fmt.Sprintf("walctl drop %q", r.options.Dir))
+		require.Contains(t, advice, "walctl drop "+human.ShellWord(r.options.Dir))
 		if name == "damaged" {
-			r.obey(advice, `mv ".*?" ".*?"`)
+			r.obey(advice, `mv [^&]*`)
 		}
 		r.giveUpJournal()
 
@@ -257,7 +259,8 @@ func TestLostIdentityOfASingleServerCostsNoRecord(t *testing.T) {
 	r := crashedCopy(t)
 	require.NoError(t, os.Remove(filepath.Join(r.options.Dir, identityName)))
 	_, err := Open(r.options)
-	r.obey(requireReason(t, reason.Corrupt, err).Message, `echo .*`)
+	requireReason(t, reason.Corrupt, err)
+	r.obey(err.Error(), `echo .*`)
 	r.open()
 	r.holds(0, 3)
 }

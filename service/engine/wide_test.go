@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
@@ -431,7 +432,7 @@ func TestVerifyNamesTheRepairsOfAList(t *testing.T) {
 	require.Equal(t, Doubtful, r.verifyPartition(0).Verdict)
 
 	require.NoError(t, os.Remove(path))
-	require.Contains(t, r.verifyPartition(1).Findings[0].Advice, fmt.Sprintf("echo rebuild > %q", path))
+	require.Contains(t, r.verifyPartition(1).Findings[0].Advice, "echo rebuild > "+human.ShellWord(path))
 	require.NoError(t, os.WriteFile(path, []byte("rebuild\n"), 0o600))
 	require.Equal(t, Sound, r.verifyPartition(1).Verdict)
 }

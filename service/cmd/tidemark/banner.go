@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/server"
@@ -212,15 +213,7 @@ func (s *settings) suggestions(program string) string {
 	return strings.Join(append(lines, program+" tail"+flags), "\n  ")
 }
 
-var shellWord = regexp.MustCompile(`^[\w./:@=+,-]+$`)
-
-// quote makes text one word for a shell.
-func quote(text string) string {
-	if shellWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
-}
+func quote(text string) string { return human.ShellWord(text) }
 
 // builtByGoRun matches the temporary directory and the cache of the go command.
 var builtByGoRun = regexp.MustCompile(`/go-build\d+/|/[0-9a-f]{64}-d/`)

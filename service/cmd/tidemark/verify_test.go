@@ -77,7 +77,7 @@ func TestAFlippedBitCostsOnlyItsBatch(t *testing.T) {
 		dir := stopped(t)
 		flip(t, dir+"/logs/1/0/wal/*", value)
 		r := tidemark("verify", dir)
-		r.fails(t, exitDamaged, "Log default is damaged", c.affects, fmt.Sprintf("walctl repair %q", filepath.Join(dir, "logs/1/0/wal")))
+		r.fails(t, exitDamaged, "Log default is damaged", c.affects, "walctl repair "+quote(filepath.Join(dir, "logs/1/0/wal")))
 		require.Regexp(t, `other +0 +0 +1 +sound`, r.stdout)
 		tidemark("verify", dir, "--json").fails(t, exitDamaged, `"verdict":"damaged"`, `"offsets":{"from":`)
 

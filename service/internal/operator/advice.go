@@ -46,7 +46,7 @@ var sentences = []*sentence{
 	says(`If no other member has this partition, copy the readable records to a new log: tidemark dump … > saved.json tidemark append … saved.json`, nil),
 	says(`To keep records that no other member has, dump each log of the table: tidemark dump … > saved.json`, nil),
 	says(`A damaged member must not vote.`, nil),
-	says(`Keep this member stopped, and keep its directory. This lists all damage: tidemark verify "…"`, nil),
+	says(`Keep this member stopped, and keep its directory. This lists all damage: tidemark verify $…`, nil),
 	says(`First try the repair, which undoes a flipped bit and loses nothing: $… `+
 		`If it prints "repaired" and "the log is whole", remove "[…]" if that exists, and start the member.`, repairMember),
 	says(`Never pass -accept-loss to walctl repair, run walctl drop, cut a log or restore a copy: the others rely on this member's records.`, nil),
@@ -76,7 +76,7 @@ var sentences = []*sentence{
 	says(`If a server is running, verify again. After a crash this is common, and the next start cuts that end off. `+
 		`If the disk has damaged acknowledged records there, they are lost, and new ones reuse their offsets. Before that start, run: $…`, repairAndStart),
 	says(`If the damage stays:`, nil),
-	says(`That loses no record. Stop the server, and run: […] (CORRUPT)`, writeIdentity),
+	says(`That loses no record. Stop the server, and run: $… Then start the server`, writeIdentity),
 
 	// The way back.
 	says(`Stop the server. If a disk is not mounted, or files were moved by mistake, undo that, and verify again. Otherwise:`, nil),

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/archivefile"
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/raftfile"
 	"github.com/tidemark/tidemark/recovery"
@@ -25,7 +26,7 @@ type Log struct {
 }
 
 // Operands returns the end of a printed verify or repair: the keys if the log needs them, and the directory.
-func (l Log) Operands() string { return l.KeysFlag() + words.Quoted(l.Path) }
+func (l Log) Operands() string { return l.KeysFlag() + human.ShellWord(l.Path) }
 
 // KeysFlag returns the flag -keys and a space, or "" if walctl has no keys or the log needs none.
 func (l Log) KeysFlag() string {
@@ -33,7 +34,7 @@ func (l Log) KeysFlag() string {
 	if l.Keys == nil || !l.Keys.HasKeys() || err == nil && front.Codecs&segment.CodecEncrypted == 0 {
 		return ""
 	}
-	return "-keys " + words.Quoted(l.Keys.Path()) + " "
+	return "-keys " + human.ShellWord(l.Keys.Path()) + " "
 }
 
 // VisibleMeta returns the part of the meta in force that needs no key.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/recovery"
 )
@@ -37,7 +38,7 @@ func serverAdvice(log content.Log) []string {
 		return nil
 	}
 	return []string{"This log is a part of a Tidemark server, and fits only its other files. " +
-		"To learn what is lost, and what else to do: tidemark verify " + words.Quoted(root)}
+		"To learn what is lost, and what else to do: tidemark verify " + human.ShellWord(root)}
 }
 
 // adviceBeforeRepair names no range to give up, since a repair may make it smaller.
@@ -66,7 +67,7 @@ func (l Loss) beforeDamage() []string {
 
 // rescueAdvice offers the steps that lose nothing.
 func (l Loss) rescueAdvice() []string {
-	return append(fromAdvice(l.log, l.start), "To save every record that can be read: walctl recover "+words.Quoted(l.log.Path)+" OUT")
+	return append(fromAdvice(l.log, l.start), "To save every record that can be read: walctl recover "+human.ShellWord(l.log.Path)+" OUT")
 }
 
 const (
@@ -121,7 +122,7 @@ func (l Loss) remedies() (lines []string, lastResort string) {
 func (l Loss) endCommand() string {
 	flags := fmt.Sprintf("-accept-loss %s -reuse-lsns", l.Range)
 	if l.from != "" {
-		flags += " -from " + words.Quoted(l.from)
+		flags += " -from " + human.ShellWord(l.from)
 	}
 	return "walctl repair " + flags + " " + l.log.Operands()
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/draft"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/archivefile"
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/raftfile"
 	"github.com/tidemark/tidemark/recovery"
@@ -31,7 +32,7 @@ func (v *Result) Remarks() (n Notes, err error) {
 	}
 	if keys := v.log.Keys; keys.HasKeys() && v.Set == nil && v.unchecked == nil && v.sectors == nil {
 		n.addf("verify has not used the keys. To check them: walctl keys -keys %s %s",
-			words.Quoted(keys.Path()), words.Quoted(v.cfg.Dir))
+			human.ShellWord(keys.Path()), human.ShellWord(v.cfg.Dir))
 	}
 	if v.unchecked != nil {
 		n = append(n, content.UncheckedNote(v.unchecked))
@@ -63,7 +64,7 @@ func (v *Result) noteOthers(n *Notes) error {
 
 // Advice says what Open would do, and what the operator can do. After an error it returns the notes so far.
 func (v *Result) Advice(ctx context.Context) (n Notes, err error) {
-	dir := words.Quoted(v.cfg.Dir)
+	dir := human.ShellWord(v.cfg.Dir)
 	switch {
 	case v.sectors != nil:
 		v.noteSectors(ctx, &n)
@@ -112,7 +113,7 @@ func (v *Result) noteSectors(ctx context.Context, n *Notes) {
 	if _, _, err := v.log.ReadFront(); err == nil && (v.Gaps != nil || snapshot >= 0) {
 		n.addf("To take what cannot be read from a backup or another copy: walctl repair -from COPY %s", v.log.Operands())
 	}
-	n.addf("To save every record that can be read: walctl recover %s OUT", words.Quoted(v.cfg.Dir))
+	n.addf("To save every record that can be read: walctl recover %s OUT", human.ShellWord(v.cfg.Dir))
 }
 
 // noteContent is about what a log holds whose own files are in order.

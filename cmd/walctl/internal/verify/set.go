@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/internal/owner"
@@ -114,7 +115,7 @@ func (c *SetCheck) checkMachine(st *streams.Stream, lastLost segment.LSN) {
 		return
 	}
 	end, err := content.LastWhole(st)
-	flags := fmt.Sprintf("-stream %s -accept-loss %d-%d -reuse-lsns", words.Quoted(st.Name()), end+1, st.LastLSN())
+	flags := fmt.Sprintf("-stream %s -accept-loss %d-%d -reuse-lsns", human.ShellWord(st.Name()), end+1, st.LastLSN())
 	advice := fmt.Sprintf("to keep the machine's state before the damage: walctl repair %s %s", flags, c.log.Operands())
 	lastResort := fmt.Sprintf("%s, or repair with the flags %s, which keeps the state before the damage.", kind.Machine.Restore, flags)
 	if err == nil && end == 0 && root.Kind != machinefmt.InStore {
@@ -218,7 +219,7 @@ func (c *SetCheck) namelessAdvice() []string {
 
 // RescueSteps names the commands that keep all that can be read of a set.
 func RescueSteps(log content.Log) string {
-	return "walctl recover " + words.Quoted(log.Path) + " OUT, then walctl import OUT NEW. " +
+	return "walctl recover " + human.ShellWord(log.Path) + " OUT, then walctl import OUT NEW. " +
 		"Then walctl verify " + log.KeysFlag() + "NEW says what the streams have lost"
 }
 

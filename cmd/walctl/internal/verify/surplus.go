@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -66,10 +67,10 @@ func SurplusAdvice(log content.Log, plan *recovery.Plan) (n Notes) {
 	front := filepath.Join(log.Path, segment.FrontName)
 	keep := "walctl repair " + log.Operands()
 	if first := newerSurplus(plan)[0].First; first > plan.Next { // the log had dropped the records in between
-		keep = fmt.Sprintf("walctl recover %s OUT, then walctl import %sOUT NEW", words.Quoted(log.Path), fromFlag(plan, first))
+		keep = fmt.Sprintf("walctl recover %s OUT, then walctl import %sOUT NEW", human.ShellWord(log.Path), fromFlag(plan, first))
 	}
 	n.addf("If files of a backup were copied into a log, do not start the program. To keep the newer records: mv %s %s && %s",
-		words.Quoted(front), words.Quoted(front+".backup"), keep)
+		human.ShellWord(front), human.ShellWord(front+".backup"), keep)
 	n.addf("If this is a copy of a backup, its FRONT may be out of date: copy the backup again.")
 	return n
 }

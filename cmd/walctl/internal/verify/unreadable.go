@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/draft"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/recovery"
@@ -209,7 +210,7 @@ func (u *Unreadable) Advice(from string) (lines []string) {
 	}
 	flags := "-accept-loss " + u.Records()
 	if from != "" {
-		flags += " -from " + words.Quoted(from)
+		flags += " -from " + human.ShellWord(from)
 	}
 	err := u.GapRefusal()
 	if err != nil && u.Kind.HasStreams {

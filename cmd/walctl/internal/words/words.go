@@ -123,18 +123,6 @@ func IsWholeSegment(gap recovery.Piece) bool {
 	return gap.Offset == 0 && errors.Is(gap.Why, segment.ErrUnreadable)
 }
 
-// Quoted returns the path as a shell takes it.
-func Quoted(path string) string {
-	isPlain := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r > 0x7f ||
-			strings.ContainsRune("/\\:._-+,@%=", r)
-	}
-	if path != "" && strings.IndexFunc(path, func(r rune) bool { return !isPlain(r) }) < 0 {
-		return path
-	}
-	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
-}
-
 // Time returns a time since 1970 in UTC, to the millisecond.
 func Time(nanoseconds int64) string {
 	return time.Unix(0, nanoseconds).UTC().Format("2006-01-02T15:04:05.000Z")

@@ -8,18 +8,6 @@ import (
 	"github.com/tidemark/tidemark/recovery"
 )
 
-func TestPathsAreQuotedForTheShell(t *testing.T) {
-	for path, want := range map[string]string{
-		"/var/lib/db-1/wal": "/var/lib/db-1/wal",
-		"":                  "''",
-		"a log":             "'a log'",
-		"it's $HOME":        `'it'\''s $HOME'`,
-		"größe":             "größe",
-	} {
-		require.Equal(t, want, Quoted(path))
-	}
-}
-
 func TestGapsAreInPlainWords(t *testing.T) {
 	for want, p := range map[string]recovery.Piece{
 		"missing: record 5":         {LSN: 5, Last: 5},

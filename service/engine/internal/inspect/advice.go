@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 )
@@ -25,8 +26,8 @@ var (
 )
 
 func repairAdvice(dir string) string {
-	return fmt.Sprintf("Stop the server, and run: walctl repair %q\n"+
-		"That undoes a flipped bit. Do not add -accept-loss: it drops all later records too. If the damage stays:\n%s", dir, wayBack)
+	return fmt.Sprintf("Stop the server, and run: walctl repair %s\n"+
+		"That undoes a flipped bit. Do not add -accept-loss: it drops all later records too. If the damage stays:\n%s", human.ShellWord(dir), wayBack)
 }
 
 // repairAdvice offers no repair of a log for which the journal waits, since walctl refuses to change that log.
@@ -44,14 +45,14 @@ func rebuildAdvice(list *storage.Fileless) string {
 
 // withoutJournalAdvice returns the explicit way to a start without the journal. Its remains must make room for a new one.
 func (d *directory) withoutJournalAdvice() string {
-	command := fmt.Sprintf("walctl drop %q", d.Path)
+	command := "walctl drop " + human.ShellWord(d.Path)
 	names, _ := d.List(d.JournalDir()) // the problem has that error
 	if slices.ContainsFunc(names, func(name string) bool { return name == segment.FrontName || filepath.Ext(name) == segment.Ext }) {
 		aside := d.JournalDir() + ".old"
 		for exists(aside) {
 			aside += ".old"
 		}
-		command = fmt.Sprintf("mv %q %q && %s", d.JournalDir(), aside, command)
+		command = fmt.Sprintf("mv %s %s && %s", human.ShellWord(d.JournalDir()), human.ShellWord(aside), command)
 	}
 	return "Or go on without the journal. Only the logs that this report names as not closed may lose records. New records\n" +
 		"reuse their offsets, transactions may be torn, and the next backup needs --full.\n" +

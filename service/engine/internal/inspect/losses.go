@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
@@ -127,7 +128,7 @@ func (d *directory) checkStrayRecords(head *Report, checks []*partitionCheck) {
 	for _, dir := range slices.Sorted(maps.Keys(strays)) {
 		head.add(Finding{
 			Verdict: Damaged, Problem: "the journal has acknowledged records for " + dir + ", which is missing, and is not in the meta log",
-			Advice: fmt.Sprintf("%s\nOr give up those records: walctl drop %q", restoreAdvice, dir),
+			Advice: fmt.Sprintf("%s\nOr give up those records: walctl drop %s", restoreAdvice, human.ShellWord(dir)),
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
@@ -81,12 +82,12 @@ var damagedSegment = regexp.MustCompile(`\b(meta|journal|logs[/\\]\d+[/\\][\d.]+
 // written, so the member keeps its promises. Any step that drops entries would break them.
 func (d *Dir) MemberAdvice(problem string) string {
 	dir, name := d.Path, cmp.Or(d.Name, d.Identity().Name)
-	steps := []string{fmt.Sprintf("Keep this member stopped, and keep its directory. This lists all damage: tidemark verify %q", dir)}
+	steps := []string{"Keep this member stopped, and keep its directory. This lists all damage: tidemark verify " + human.ShellWord(dir)}
 	replace := "To replace it"
 	if found := damagedSegment.FindStringSubmatch(problem); found != nil {
 		replace = "If the damage stays, replace the member. To do so"
 		steps = append(steps,
-			fmt.Sprintf("First try the repair, which undoes a flipped bit and loses nothing: walctl repair %q", filepath.Join(dir, found[1])),
+			"First try the repair, which undoes a flipped bit and loses nothing: walctl repair "+human.ShellWord(filepath.Join(dir, found[1])),
 			fmt.Sprintf(`If it prints "repaired" and "the log is whole", remove %q if that exists, and start the member.`, filepath.Join(dir, damagedFile)))
 	}
 	return strings.Join(append(steps,
@@ -120,7 +121,8 @@ func (d *Dir) OnlyCopyAdvice(at Location, problem string) string {
 func (d *Dir) repairSteps(at Location, problem string) string {
 	repair := "undo the move or the unmount that has taken its files (never use a copy)"
 	if found := damagedSegment.FindStringSubmatch(problem); found != nil && !lostFile.MatchString(problem) {
-		repair = fmt.Sprintf("run walctl repair %q (for a large batch with -search 1048576, and never with -accept-loss)", filepath.Join(d.Path, found[1]))
+		repair = fmt.Sprintf("run walctl repair %s (for a large batch with -search 1048576, and never with -accept-loss)",
+			human.ShellWord(filepath.Join(d.Path, found[1])))
 	}
 	return fmt.Sprintf("stop %s, %s, remove %q if that exists, and start it", cmp.Or(d.Name, d.Identity().Name), repair, at.DamageMark())
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/tidemark/tidemark/internal/archivefile"
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -115,8 +116,8 @@ func (d *Dir) HasGivenUp(p Location) bool {
 func (d *Dir) LossNotice() string {
 	for _, at := range d.losses.sorted() {
 		if loss := d.AcceptedLoss(at); loss != "" {
-			return fmt.Sprintf("%s; tidemark verify lists all such losses. Once the clients are reset, end this notice with: find %q -name %s -delete",
-				loss, d.Path+string(filepath.Separator), lossName)
+			return fmt.Sprintf("%s; tidemark verify lists all such losses. Once the clients are reset, end this notice with: find %s -name %s -delete",
+				loss, human.ShellWord(d.Path+string(filepath.Separator)), lossName)
 		}
 	}
 	return ""
