@@ -19,7 +19,8 @@ printf '#!/bin/sh\nexit 101\n' >root/usr/sbin/policy-rc.d # no package starts it
 chmod +x root/usr/sbin/policy-rc.d
 mkdir -p root/etc/initramfs-tools/conf.d
 printf '%s\n' MODULES=list COMPRESS=zstd COMPRESSLEVEL=1 >root/etc/initramfs-tools/conf.d/small
-printf '%s\n' virtio_pci virtio_blk ext4 crc32c_generic >root/etc/initramfs-tools/modules
+# The mount of the share would fail if it met udev in the middle of loading 9pnet_virtio.
+printf '%s\n' virtio_pci virtio_blk ext4 crc32c_generic 9pnet_virtio 9p >root/etc/initramfs-tools/modules
 DEBIAN_FRONTEND=noninteractive chroot root apt-get install -y -qq --no-install-recommends \
 	linux-image-amd64 zstd systemd-sysv dbus udev kmod procps iproute2 curl ca-certificates kcat \
 	docker.io docker-cli docker-compose docker-buildx \
@@ -35,15 +36,16 @@ echo '127.0.0.1 localhost guest' >root/etc/hosts
 : >root/etc/resolv.conf
 
 # The guest runs one script of the host, prints to its second serial port, and turns itself off.
+# The share is not in fstab, since a failure there would leave the guest in its emergency mode for ever.
 mkdir root/share
-echo 'share /share 9p trans=virtio,msize=512000 0 0' >root/etc/fstab
 cat >root/etc/systemd/system/trials.service <<'END'
 [Unit]
-RequiresMountsFor=/share
 SuccessAction=poweroff-immediate
 FailureAction=poweroff-immediate
 [Service]
 Environment=HOME=/root
+StandardError=journal+console
+ExecStartPre=mount -t 9p -o trans=virtio,msize=512000 share /share
 ExecStart=bash -c 'bash /share/main.sh 2>&1 | cat >/dev/ttyS1'
 [Install]
 WantedBy=multi-user.target

@@ -39,7 +39,7 @@ udevadm control --stop-exec-queue # it would probe each new loop device
 
 if [ "$load" = unsynced ]; then
 	claim 'power cuts lose its records'
-	refused cuts replay writes image "$states" sh check >said
+	refused cuts replay writes image "$states" sh check >said 2>&1
 	has "$(<said)" 'lost records'
 else
 	claim "$states power cuts lose no acknowledged record"
