@@ -413,6 +413,15 @@ func TestAMemberWithoutAReplicaKnowsTheEndAndTheProducers(t *testing.T) {
 	})
 }
 
+func TestAdviceTellsAReplacedMemberFromItsSuccessor(t *testing.T) {
+	withPlaced(t, 3, []uint64{1, 2}, func(f *fleet) {
+		a := f.nodes[0]
+		f.nodes[1].wipe()
+		f.await("the replacement", func() bool { return a.AddMember(ctx, &pb.AddMemberRequest{Id: "b", Replace: true}) == nil })
+		f.await("advice", func() bool { return a.warns("log a has no leader: start the old b") })
+	})
+}
+
 func TestALogWhoseOnlyMemberIsLostGetsNoAdviceToForce(t *testing.T) {
 	withPlaced(t, 3, []uint64{2}, func(f *fleet) {
 		a := f.nodes[0]

@@ -193,13 +193,13 @@ func (o *overview) leaderlessWarnings() (warnings []string) {
 		var down []string
 		for _, id := range holders {
 			if !slices.Contains(live, id) {
-				down = append(down, o.host.Peers.Peer(id).GetName())
+				down = append(down, o.nameOf(id))
 			}
 		}
 		if down == nil || 2*len(down) < len(g.Seats.Voters) {
 			continue
 		}
-		ifLost := "run tidemark promote --force for a member that has it, or delete the log"
+		ifLost := "restart a member that has it with --elect manual, and run tidemark promote NAME --force. Or delete the log"
 		if len(down) == len(holders) {
 			ifLost = "no copy is left: save the log's other partitions with tidemark read, and delete the log"
 		}
@@ -207,6 +207,15 @@ func (o *overview) leaderlessWarnings() (warnings []string) {
 			storage.PartitionName(s.Log, s.N), strings.Join(down, " or "), ifLost))
 	}
 	return probe.Abridge(warnings, "more partitions wait for members that are down")
+}
+
+// nameOf tells a replaced member from its successor, which has the same name.
+func (o *overview) nameOf(id uint64) string {
+	name := o.host.Peers.Peer(id).GetName()
+	if successor, err := rosters.PeerByName(o.roster, name); err == nil && successor.Id != id {
+		return "the old " + name
+	}
+	return name
 }
 
 // takeoverWarnings warns if a takeover has left a cluster with placed partitions with one voter.
