@@ -84,7 +84,7 @@ var exitCodes = []struct {
 	{exitDone, "done; also if a signal stopped serve, or the output's pipe was closed"},
 	{exitError, "bad usage, a refused request, or any other error"},
 	{exitDamaged, "stored data is damaged or missing"},
-	{exitDoubtful, "from verify and dump: an interrupted write, or damage that costs no record; from restore: a partition ends early"},
+	{exitDoubtful, "from verify and dump: the verdict is doubtful, as after an interrupted write; from restore: a partition may lack records"},
 	{exitConflict, "another writer came first, or the cluster's state forbids the change"},
 	{exitUnknown, "the change may or may not have happened"},
 	{exitUnavailable, "the server is unreachable, stopping or overloaded; try again later"},

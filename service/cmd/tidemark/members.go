@@ -283,7 +283,7 @@ type memberReplaceCommand struct {
 
 func (*memberReplaceCommand) Help() string {
 	return "Use it if a member has lost its data, or stops for damage. Start the new server first, with the same --name, on an empty directory, and without --bootstrap.\n\n" +
-		"It needs a majority of the voters without that member. The new member gets a new id, and the role and the partitions of the old one. " +
+		"It needs a majority of the voters without that member, and a majority of the replicas of each partition. The new member gets a new id, and the role and the partitions of the old one. " +
 		"The command waits until it has copied them."
 }
 

@@ -99,7 +99,7 @@ func describeNotes(notes []string) string {
 	if n := len(notes); n == 0 {
 		return ""
 	} else if n > maxListed {
-		notes = append(notes[:maxListed:maxListed], fmt.Sprintf("--json has %s more.", count(uint64(n-maxListed), "note")))
+		notes = append(notes[:maxListed:maxListed], fmt.Sprintf("--json has %s.", count(uint64(n-maxListed), "more note")))
 	}
 	return strings.Join(notes, "\n") + "\n\n"
 }
@@ -201,7 +201,7 @@ func (d dataArgument) describeFindings(r engine.Report, alike ...engine.Report) 
 	for i, f := range r.Findings {
 		text += "  Problem  " + f.Problem + "\n"
 		if len(alike) > 0 {
-			text += fmt.Sprintf("           The others are alike. --json has %s more.\n", count(uint64(len(alike)), "problem"))
+			text += fmt.Sprintf("           The others are alike. --json has %s.\n", count(uint64(len(alike)), "more problem"))
 		}
 		switch o := f.Offsets; {
 		case o == nil:

@@ -113,7 +113,7 @@ func (w *Writer) copy(ctx context.Context, req *pb.ReadBackupRequest, r *Result)
 			return err
 		}
 		for _, problem := range piece.Problems {
-			w.Warn("the backup lacks records: " + problem)
+			w.Warn("the backup may lack records: " + problem)
 		}
 		warned = warned || len(piece.Problems) > 0
 		if len(piece.Cursor) == 0 {
