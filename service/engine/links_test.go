@@ -44,6 +44,30 @@ func TestDeletionRemovesTheRecordsBehindALink(t *testing.T) {
 	}
 }
 
+func TestDeletionLeavesTheFilesOfOthersBehindALink(t *testing.T) {
+	r := onFiles(t, small())
+	target := r.moveAway(r.path(".."))
+	neighbor := onFiles(t, small())
+	neighbor.fill(1, 1)
+	require.NoError(t, neighbor.Close())
+	require.NoError(t, os.Rename(neighbor.path("."), filepath.Join(target, "7")))
+	require.NoError(t, os.Symlink(filepath.Join(target, "7"), neighbor.path(".")))
+	foreign := []string{filepath.Join(target, "20240131"), filepath.Join(target, "1", "runs", "result"), filepath.Join(target, "2", "wal", "data")}
+	for _, path := range foreign {
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		require.NoError(t, os.WriteFile(path, nil, 0o600))
+	}
+	r.open()
+	require.NoError(t, r.DeleteLog("a"))
+
+	require.NoDirExists(t, filepath.Join(target, "0"))
+	for _, path := range foreign {
+		require.FileExists(t, path)
+	}
+	neighbor.open()
+	neighbor.holds(0, 1)
+}
+
 func TestSingleServerNamesALinkToAMissingDisk(t *testing.T) {
 	r := onFiles(t, small())
 	target := r.moveAway(r.path(".."))

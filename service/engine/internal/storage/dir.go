@@ -105,7 +105,7 @@ func (d *Dir) RemoveLog(id uint64) {
 	defer d.votes.forget(id)
 	err := d.dropJournaled(d.LogDir(id)) // first, since the next start finds the log only by its files
 	if err == nil {
-		err = d.removeBehindLinks(d.LogDir(id))
+		err = d.removeBehindLinks(id)
 	}
 	if err == nil {
 		err = d.Remove(d.LogDir(id))

@@ -338,8 +338,10 @@ func (p Location) CheckpointFile() string { return filepath.Join(p.Dir, "checkpo
 func (p Location) RunsDir() string        { return filepath.Join(p.Dir, "runs") }
 
 // marker is an empty file that names the owner of a write-ahead log without a meta. A meta would take a segment.
-func (p Location) marker() string {
-	return filepath.Join(p.WALDir, "."+strings.NewReplacer("/", "-", " ", "-").Replace(p.Owner))
+func (p Location) marker() string { return filepath.Join(p.WALDir, markerName(p.Owner)) }
+
+func markerName(owner string) string {
+	return "." + strings.NewReplacer("/", "-", " ", "-").Replace(owner)
 }
 
 // OwnerOf returns the owner of the write-ahead log at p, which has that meta and that last LSN.

@@ -7,7 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 
+	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -56,32 +58,51 @@ func (d *Dir) CheckLink(at Location) error {
 	return reason.New(why, "%s: %s. %s", at.Name, problem, advice)
 }
 
-// madeInLog matches the names that a server makes in the directory of a log.
-var madeInLog = regexp.MustCompile(`^(\d+(\.\d+)?(\.damaged|\.promotion\d+\.kept)?|fileless|votes-\d+)(\.tmp|\.gone)?$`)
+// These match the names that a server makes in the directory of a log.
+var (
+	fileInLog = regexp.MustCompile(`^(\d+(\.\d+)?\.damaged|fileless|votes-\d+)(\.tmp)?$`)
+	copyInLog = regexp.MustCompile(`^\d+(\.\d+)?(\.promotion\d+\.kept)?(\.gone)?$`)
+)
 
 // removeBehindLinks removes the files of a deleted log that Remove would leave, since it follows no link.
 // The target of a link may be the top of a disk. So it stays, and so do the files of others in it.
-func (d *Dir) removeBehindLinks(logDir string) error {
+func (d *Dir) removeBehindLinks(logID uint64) error {
 	if !d.mayHaveLinks {
 		return nil
 	}
+	logDir := d.LogDir(logID)
 	isLinked := d.followLink(logDir)
 	entries, _ := os.ReadDir(logDir) // Remove meets the same error, unless the link leads nowhere
 	for _, e := range entries {
 		path := filepath.Join(logDir, e.Name())
-		if !madeInLog.MatchString(e.Name()) || !d.followLink(path) && !isLinked {
-			continue
+		var err error
+		switch {
+		case !d.followLink(path) && !isLinked:
+		case fileInLog.MatchString(e.Name()) && e.Type().IsRegular():
+			err = os.Remove(path)
+		case copyInLog.MatchString(e.Name()) && d.isPartitionOf(logID, path):
+			err = d.removePartition(path)
 		}
-		if !e.Type().IsRegular() {
-			if err := d.emptyPartition(path); err != nil {
-				return err
-			}
-		}
-		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrExist) { // ErrExist: it is not empty
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// isPartitionOf reports whether dir has the remains of a write-ahead log, and no marker of another log or server.
+// A name alone says too little: a number may be that of anything.
+func (d *Dir) isPartitionOf(logID uint64, dir string) bool {
+	names, _ := d.List(filepath.Join(dir, walDir)) // what cannot be read stays
+	own := markerName(fmt.Sprintf("%s%s log %d ", ownerPrefix, d.Identity().ServerID, logID))
+	hasLog := false
+	for _, name := range names {
+		if strings.HasPrefix(name, markerName(ownerPrefix)) && !strings.HasPrefix(name, own) {
+			return false
+		}
+		hasLog = hasLog || name == segment.FrontName || filepath.Ext(name) == segment.Ext
+	}
+	return hasLog
 }
 
 // followLink reports whether path is a link to something. It warns of a link to nothing.
@@ -93,12 +114,16 @@ func (d *Dir) followLink(path string) bool {
 	return target != "" && !isAbsent
 }
 
-func (d *Dir) emptyPartition(dir string) error {
+// removePartition takes the write-ahead log last, so the next start still knows the directory after a crash.
+func (d *Dir) removePartition(dir string) error {
 	at := Location{Dir: dir}
-	return errors.Join(
-		d.Remove(filepath.Join(dir, walDir)),
-		d.Remove(at.RunsDir()),
-		d.Remove(at.CheckpointFile()),
-		d.Remove(at.CheckpointFile()+files.TempSuffix),
-	)
+	for _, path := range []string{at.RunsDir(), at.CheckpointFile(), at.CheckpointFile() + files.TempSuffix, filepath.Join(dir, walDir)} {
+		if err := d.Remove(path); err != nil {
+			return err
+		}
+	}
+	if err := os.Remove(dir); !errors.Is(err, fs.ErrExist) { // ErrExist: it is not empty
+		return err
+	}
+	return nil
 }
