@@ -258,7 +258,10 @@ func (s *Set) CommitOffsets(group string, offsets []*pb.GroupOffset) (*consumers
 	for _, o := range change.Command.GetCommitOffsets().Offsets {
 		if log := s.byName()[o.Log]; log != nil && log.command.LogId == change.LogID(o.Log) && int(o.Partition) < len(log.partitions) {
 			bounds, err := log.partitions[o.Partition].Bounds()
-			o.HadRecords = bounds.HighWatermark > 0 || reason.Of(err) == reason.Corrupt // a repeated commit must not erase the proof
+			o.HadRecords = bounds.HighWatermark > 0
+			if err != nil { // a partition that does not open proves nothing, and must not erase an earlier proof
+				o.HadRecords = s.Catalog.Groups().Committed(group, o).GetHadRecords()
+			}
 		}
 	}
 	return change, nil

@@ -50,6 +50,15 @@ func (t *Table) Sorted() []*pb.GroupState {
 	return all
 }
 
+// Committed returns a group's offset in the partition that at names, or nil.
+func (t *Table) Committed(group string, at *pb.GroupOffset) *pb.GroupOffset {
+	offsets := t.Find(group).GetOffsets()
+	if i, found := slices.BinarySearchFunc(offsets, at, byPartition); found {
+		return offsets[i]
+	}
+	return nil
+}
+
 func (t *Table) all() []*pb.GroupState {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
