@@ -155,6 +155,7 @@ func TestPartitionIsNotEmptyOnceAGroupHasReadIt(t *testing.T) {
 					r.open()
 					r.hasLost(0)
 					commit(r)
+					r.commitOffset(0, 2)
 					require.NoError(t, r.Close())
 				}
 				r.open()
@@ -184,6 +185,40 @@ func TestOffsetBeyondTheEndIsNamedAndStopsNothing(t *testing.T) {
 	r.takesFirst(1)
 	require.Equal(t, Sound, r.verifyPartition(1).Verdict)
 	require.Empty(t, r.Status(ctx).Notices)
+}
+
+func TestOffsetOnALostPartitionProvesNothing(t *testing.T) {
+	r := onFiles(t, small())
+	require.NoError(t, r.Close())
+	aside := filepath.Join(t.TempDir(), "unmounted")
+	require.NoError(t, os.Rename(r.path("."), aside))
+	r.open()
+	r.hasLost(0)
+	r.commitOffset(0, 1)
+	require.NoError(t, r.Close())
+	require.NoError(t, os.RemoveAll(r.path(".")))
+	require.NoError(t, os.Rename(aside, r.path(".")))
+	r.open()
+	r.takesFirst(0)
+}
+
+func TestVerifyTakesNoTrimForALoss(t *testing.T) {
+	const batches, size, end = 40, 20, 40 * 20
+	r := onFiles(t, small())
+	r.fill(batches, size)
+	r.commitOffset(0, end)
+	isTrimmed := false
+	reports, err := Verify(ctx, r.options.Dir, func(done, _ int64) {
+		if done > 0 && !isTrimmed {
+			isTrimmed = true
+			r.fill(batches, size)
+			r.trim(2 * end)
+			r.restart() // so the segments are gone
+		}
+	})
+	require.NoError(t, err)
+	require.Less(t, reports[1].Next, uint64(end), "the trim has not overtaken the check")
+	require.Empty(t, reports[1].Findings)
 }
 
 func TestServerGoesOnWithoutItsJournalOnlyOnCommand(t *testing.T) {

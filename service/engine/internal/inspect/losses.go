@@ -162,6 +162,9 @@ func (c *partitionCheck) checkClaim() {
 		r.note("%s: %v.", c.Name, claim)
 		return
 	}
+	if c.isOvertaken {
+		return
+	}
 	if err := c.directory.notEmpty.CheckEmpty(c.Name, c.slot.Log.LogId, c.slot.N); err != nil && r.Next == 0 && c.directory.AcceptedLoss(c.Location) == "" {
 		r.add(findingOf(err, nil))
 		return

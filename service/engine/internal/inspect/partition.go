@@ -125,6 +125,7 @@ type partitionCheck struct {
 	inRuns   uint64          // the offsets below it are checked, and compaction has covered them
 
 	hasTransactions bool // some entry has one
+	isOvertaken     bool // a running server has dropped the last entry before the walk got there, so the end is unknown
 
 	missingKey error // once it is set, only the checksums are checked
 }
@@ -239,7 +240,11 @@ func (c *partitionCheck) checkFileless() (needsFiles bool) {
 }
 
 func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, whole bool, visit func(wal.LSN, entry.Entry) error) error {
+	c.isOvertaken = whole && plan.Report.Last > 0
 	for piece, err := range recovery.Rescue(recovery.Config{FS: c.directory.FS(), Dir: c.WALDir, Live: true}) {
+		if piece.Kind == recovery.PieceRecord && piece.LSN == plan.Report.Last {
+			c.isOvertaken = false
+		}
 		if piece.Kind == recovery.PieceRecord && piece.LSN != c.state.LSN+1 {
 			c.state = committed.Empty() // Rescue skips the segments that a server drops meanwhile
 		}
