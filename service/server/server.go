@@ -39,7 +39,8 @@ type Config struct {
 	Keys interface{ Err() error }
 
 	// Notices go into each status. They name doubts about the configuration, and leave the health good.
-	Notices []string
+	// It may be nil. It is a pointer, so that a Config stays comparable.
+	Notices *[]string
 
 	// Kafka is a second listener, for Kafka clients. Serve closes it. If it is nil, there is none.
 	Kafka net.Listener

@@ -36,7 +36,7 @@ type summary struct {
 
 func (s *settings) summary() summary {
 	peer := cmp.Or(s.engine.Cluster, new(engine.Cluster)).PeerAddress
-	return summary{s.url(), s.address.String(), s.broker(), peer, s.engine.Dir, s.keys, s.engine.Memory, s.server.AutoCreate, s.server.Guard.Describe(), s.server.Notices}
+	return summary{s.url(), s.address.String(), s.broker(), peer, s.engine.Dir, s.keys, s.engine.Memory, s.server.AutoCreate, s.server.Guard.Describe(), *s.server.Notices}
 }
 
 func (s *settings) url() string { return s.scheme() + s.reach(s.address) }
@@ -148,7 +148,7 @@ func (s *settings) promises() string {
 		tls = access.Certificate.String()
 	}
 	rows = append(rows, "  Access\t"+who+" "+what, "  TLS\t"+tls)
-	for _, warning := range s.server.Notices {
+	for _, warning := range *s.server.Notices {
 		rows = append(rows, "  WARNING\t"+warning)
 	}
 	return columns(rows...)

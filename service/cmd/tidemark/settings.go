@@ -134,7 +134,7 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 			AutoCreate: *cmp.Or(f.AutoCreate, &loopback),
 			Reflection: f.Reflection, Insecure: f.Insecure, Version: version(), Logger: logger, KafkaAdvertise: f.KafkaAdvertise,
 			Metrics: metricsDetails[f.MetricsPer], NumPartitions: int(f.NumPartitions), IntegerEventIDs: f.IntegerEventIDs,
-			ConsumerSession: f.ConsumerSession, Notices: f.ignored,
+			ConsumerSession: f.ConsumerSession, Notices: &f.ignored,
 			Limits: server.Limits{
 				Connections: int(f.MaxConnections), Calls: int(f.MaxCalls),
 				RequestBytes: int64(f.RequestBudget), AnswerBytes: int64(f.AnswerBudget),

@@ -51,7 +51,7 @@ type provenPartition struct {
 func (s *State) Proofs() Proofs {
 	proofs := Proofs{}
 	for c := range s.Claims() {
-		if c.HadRecords {
+		if c.GetHadRecords() {
 			proofs[provenPartition{s.Find(c.Log).GetLogId(), int(c.Partition)}] = c
 		}
 	}

@@ -256,12 +256,17 @@ func (s *Set) CommitOffsets(group string, offsets []*pb.GroupOffset) (*consumers
 		return change, err
 	}
 	for _, o := range change.Command.GetCommitOffsets().Offsets {
-		if log := s.byName()[o.Log]; log != nil && log.command.LogId == change.LogID(o.Log) && int(o.Partition) < len(log.partitions) {
-			bounds, err := log.partitions[o.Partition].Bounds()
-			o.HadRecords = bounds.HighWatermark > 0
-			if err != nil { // a partition that does not open proves nothing, and must not erase an earlier proof
-				o.HadRecords = s.Catalog.Groups().Committed(group, o).GetHadRecords()
-			}
+		log := s.byName()[o.Log]
+		if log == nil || log.command.LogId != change.LogID(o.Log) || int(o.Partition) >= len(log.partitions) {
+			continue
+		}
+		bounds, err := log.partitions[o.Partition].Bounds()
+		hadRecords := bounds.HighWatermark > 0
+		if err != nil { // a partition that does not open proves nothing, and must not erase an earlier proof
+			hadRecords = s.Catalog.Groups().Committed(group, o).GetHadRecords()
+		}
+		if hadRecords {
+			o.HadRecords = new(true)
 		}
 	}
 	return change, nil

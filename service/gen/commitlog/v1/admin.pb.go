@@ -891,7 +891,7 @@ type GroupOffset struct {
 	LeaderEpoch *int32 `protobuf:"varint,5,opt,name=leader_epoch,json=leaderEpoch,proto3,oneof" json:"leader_epoch,omitempty"`
 	Negative    *int64 `protobuf:"zigzag64,6,opt,name=negative,proto3,oneof" json:"negative,omitempty"` // stands in for offset. The other protocols see no offset then
 	// A single server stores this if the partition had records at the commit. Clients neither set nor get it.
-	HadRecords    bool `protobuf:"varint,7,opt,name=had_records,json=hadRecords,proto3" json:"had_records,omitempty"`
+	HadRecords    *bool `protobuf:"varint,7,opt,name=had_records,json=hadRecords,proto3,oneof" json:"had_records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -969,8 +969,8 @@ func (x *GroupOffset) GetNegative() int64 {
 }
 
 func (x *GroupOffset) GetHadRecords() bool {
-	if x != nil {
-		return x.HadRecords
+	if x != nil && x.HadRecords != nil {
+		return *x.HadRecords
 	}
 	return false
 }
@@ -3423,18 +3423,19 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x0fListLogsRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\"=\n" +
 	"\x10ListLogsResponse\x12)\n" +
-	"\x04logs\x18\x01 \x03(\v2\x15.commitlog.v1.LogInfoR\x04logs\"\xf9\x01\n" +
+	"\x04logs\x18\x01 \x03(\v2\x15.commitlog.v1.LogInfoR\x04logs\"\x8e\x02\n" +
 	"\vGroupOffset\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x04R\x06offset\x12\x1a\n" +
 	"\bmetadata\x18\x04 \x01(\tR\bmetadata\x12&\n" +
 	"\fleader_epoch\x18\x05 \x01(\x05H\x00R\vleaderEpoch\x88\x01\x01\x12\x1f\n" +
-	"\bnegative\x18\x06 \x01(\x12H\x01R\bnegative\x88\x01\x01\x12\x1f\n" +
-	"\vhad_records\x18\a \x01(\bR\n" +
-	"hadRecordsB\x0f\n" +
+	"\bnegative\x18\x06 \x01(\x12H\x01R\bnegative\x88\x01\x01\x12$\n" +
+	"\vhad_records\x18\a \x01(\bH\x02R\n" +
+	"hadRecords\x88\x01\x01B\x0f\n" +
 	"\r_leader_epochB\v\n" +
-	"\t_negative\"a\n" +
+	"\t_negativeB\x0e\n" +
+	"\f_had_records\"a\n" +
 	"\x14CommitOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x123\n" +
 	"\aoffsets\x18\x02 \x03(\v2\x19.commitlog.v1.GroupOffsetR\aoffsets\"\x17\n" +
