@@ -35,3 +35,12 @@ func TestDumpNamesCodecAndCompression(t *testing.T) {
 		}
 	}
 }
+
+// A running or killed server has no checkpoint with the new start.
+func TestDumpSkipsRecordsThatWereTrimmedAfterTheLastCheckpoint(t *testing.T) {
+	s := connect(t)
+	tidemark("append", "a").ok(t)
+	tidemark("append", "b", "c").ok(t)
+	tidemark("trim", "--before", "2").ok(t)
+	require.Equal(t, "c\n", tidemark("dump", s.Options.Engine.Dir, "--values").ok(t))
+}

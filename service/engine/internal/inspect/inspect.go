@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -174,11 +175,13 @@ func Dump(ctx context.Context, on wal.FS, dir string, codec *wal.Codec, log stri
 	}
 	d.findAwaited()
 	c := d.newCheck(found, held)
+	afterTrims := sync.OnceValue(func() uint64 { return c.startAfterTrims(ctx) })
 	err = c.run(ctx, func(lsn wal.LSN, e entry.Entry) error {
-		if e.Count > 0 && e.Next() <= c.report.Start {
+		start := max(c.report.Start, afterTrims())
+		if e.Count > 0 && e.Next() <= start {
 			return nil
 		}
-		return visit(c.report.Start, lsn, e)
+		return visit(start, lsn, e)
 	})
 	report := c.forMember()
 	if err := d.Err(); err != nil {

@@ -114,6 +114,7 @@ type partitionCheck struct {
 	snapshot committed.State
 
 	first    wal.LSN // of the write-ahead log
+	last     wal.LSN // that a start would keep
 	report   Report
 	saved    committed.State // of the checkpoint
 	state    committed.State // after the last entry; empty at the start and after damage
@@ -154,6 +155,7 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 	if plan == nil {
 		return ctx.Err()
 	}
+	c.last = plan.Report.Last
 	refusal := plan.Refusal()
 	hasBadSector := c.report.hasBadSector()
 	isWhole := refusal == nil && !hasBadSector
