@@ -135,6 +135,27 @@ func TestARestoreReportsATransactionThatCompactionHasMergedDuringTheBackup(t *te
 	})
 }
 
+func TestARestoreReportsAMergedTransactionAlsoIfThePartitionEndsEarly(t *testing.T) {
+	withVault(t, nil, func(r *rig, v *vault) {
+		r.fill(10, 1)
+		r.create("b", compacting())
+		x := r.app("x").write("b", "k=1").commit()
+		compactAnother := func() {
+			x.write("b", "k=2").commit()
+			require.NoError(t, r.CompactLog(ctx, "b"))
+		}
+		v.during(compactAnother)
+		v.run()
+		compactAnother()
+		at := moment()
+		v.run()
+		_, result := v.restore(RestoreOptions{At: at})
+		require.Len(t, result.Short, 1)
+		require.Contains(t, result.Short[0].Why, "came before the next run")
+		require.Contains(t, result.Short[0].Why, "compaction had merged a transaction")
+	})
+}
+
 func TestARestoreCompactsNoAbortedRecordIntoALimitedLog(t *testing.T) {
 	withVault(t, compacting(), func(r *rig, v *vault) {
 		r.reconfigure(func(c *pb.LogConfig) { limitSize(c) })

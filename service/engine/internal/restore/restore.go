@@ -428,6 +428,9 @@ func (r *restoring) whyShort(t *target) string {
 	if t.short != "" {
 		reasons = append(reasons, t.short)
 	}
+	if t.transactions.isTorn {
+		reasons = append(reasons, merged)
+	}
 	if unmarked := t.transactions.unmarked; len(unmarked) > 0 {
 		reasons = append(reasons, fmt.Sprintf(lostMarkers, slices.Min(unmarked)))
 	}
@@ -452,9 +455,6 @@ func (r *restoring) result() Result {
 		for n := range c.Config.Partitions {
 			t := r.targets[backup.Partition{Log: c.LogId, N: n}]
 			result.Offsets += t.next - t.at.GetStart()
-			if t.short == "" && t.transactions.isTorn {
-				t.short = merged
-			}
 			if why := r.whyShort(t); why != "" {
 				result.Short = append(result.Short, Short{c.Log, n, t.restoredEnd, why})
 			}
