@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark/tidemark/service/cluster"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/internal/ports"
+	"github.com/tidemark/tidemark/service/internal/sockets"
 	"github.com/tidemark/tidemark/service/server"
 )
 
@@ -131,12 +132,14 @@ func (s *Server) listen(address *string) net.Listener {
 		require.NoError(s.t, err)
 		*address = reserved
 	}
+	tcp, err := net.ResolveTCPAddr("tcp", *address)
+	require.NoError(s.t, err)
 	// If another test is starting a program, that child has a copy of the old listener until its exec.
 	deadline := time.Now().Add(patience)
-	listener, err := net.Listen("tcp", *address)
+	listener, err := sockets.Listen(tcp)
 	for errors.Is(err, syscall.EADDRINUSE) && time.Now().Before(deadline) {
 		time.Sleep(time.Millisecond)
-		listener, err = net.Listen("tcp", *address)
+		listener, err = sockets.Listen(tcp)
 	}
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { // in case the start fails
