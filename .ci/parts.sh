@@ -47,6 +47,7 @@ part processors 'the format and recovery on arm64, 386 and s390x, which continue
 part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter .ci/seaweedfs' "$log cmd service"
 part collector "the OpenTelemetry collector's own tests on adapter/otel, and a real collector with 20 kills and with unreadable items" with_collector 'adapter/otel bench/engines/otel bench/engines/internal/baddisk bench/engines/go.mod' "$log adapter/compress"
 part service 'the server at scale ci, with Chromium, real write errors and the obedient operator' service_at_ci 'service docs/cluster' "$below_service cmd"
+part committed '5,000 histories of transactions, backups, restores and forced promotions' committed_records service/cmd/tidemark "$below_service service"
 part simulation 'the cluster with 1,000 seeds, and 3,000 with transactions' simulations service/cluster "$below_service service"
 part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"
 part rig 'each row of the fault rig, at a tenth of its size' 'rig 0.1 227d60c6' service/faults "$below_service service"
@@ -278,8 +279,10 @@ service_at_ci() {
 	need_xfs
 	cd service
 	# shellcheck disable=SC2046
-	TEST_SCALE=ci go test $(go list ./engine ./... ./bench/browser | grep -vxF "$module/service/cluster") -timeout 30m
+	TEST_SCALE=ci go test $(go list ./engine ./... ./bench/browser | grep -vxF "$module/service/cluster") -skip '^TestHistoriesShow' -timeout 30m
 }
+
+committed_records() { go test -C service ./cmd/tidemark -run '^TestHistoriesShow' -scale ci -v -timeout 30m; }
 
 simulations() {
 	go test -C service ./cluster -scale ci -sim.seeds 1000 -skip '^TestTransactions$' -timeout 30m
