@@ -474,7 +474,7 @@ func TestCompactionKeepsOnlyCommittedRecordsAndStopsAtAnOpenTransaction(t *testi
 		y.write("a", "j=open")
 		x.abort()
 		require.NoError(t, r.CompactLog(ctx, "a"))
-		require.Equal(t, "0k 1j 4j", r.words())
+		require.Equal(t, "0k 1j 3k 4j", r.words(), "the last stable batch stays for now")
 		require.Equal(t, "k=1 j=1", r.committed("a"))
 
 		y.commit()

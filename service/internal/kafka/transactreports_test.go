@@ -74,6 +74,18 @@ func TestAConsumerReachesTheEndOfACompactedLogThatEndsWithAnAbort(t *testing.T) 
 	require.Empty(t, valuesIn(t, fetched(p.ask(fetching("table", 0)))[0]))
 }
 
+// quix-streams#1017
+func TestAConsumerReachesAnOpenTransactionThatFollowsAnAbortedBatchOfACompactedLog(t *testing.T) {
+	r := simulate(t)
+	r.create("table", &pb.LogConfig{Compact: true})
+	p, other := r.dial().transactor("app"), r.dial().transactor("other")
+	p.writeKey("table", "aborted")
+	other.writeKey("table", "open")
+	p.abort()
+	require.NoError(t, r.Engine.CompactLog(r.ctx, "table"))
+	require.Empty(t, p.committed("table"))
+}
+
 // KAFKA-19163
 func TestAGroupWithPendingOffsetsDoesNotExpire(t *testing.T) {
 	r := simulate(t)

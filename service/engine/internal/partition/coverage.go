@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/outcome"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -106,9 +107,28 @@ func olderThan(p *Log, age time.Duration) (end wal.LSN, dirty bool, err error) {
 	clean := max(p.Manifest().End, bounds.Start)
 	if err == nil && clean < bounds.HighWatermark && (age > 0 || bounds.Unstable > 0) {
 		newest := time.Now().Add(-age).UnixMilli()
-		found, err = p.searchTail(func(h entry.Header) bool { return age > 0 && h.Time >= newest || h.Next() > bounds.Stable() })
+		coverable := coverableEnd(p, bounds, clean)
+		found, err = p.searchTail(func(h entry.Header) bool { return age > 0 && h.Time >= newest || h.Next() > coverable })
 	}
 	return found.lsn, found.base > clean, cmp.Or(err, found.damage)
+}
+
+// coverableEnd returns the last stable offset, or that of a batch just before it that may be aborted. Kafka's consumers
+// pass offsets only by a batch. If a pass dropped that one, they would not reach the end until the open transaction has ended.
+func coverableEnd(p *Log, bounds Bounds, clean uint64) uint64 {
+	stable := bounds.Stable()
+	if bounds.Unstable == 0 || stable <= clean {
+		return stable
+	}
+	last, err := p.searchTail(func(h entry.Header) bool { return h.Next() >= stable })
+	if err != nil { // the caller's own search reports it
+		return stable
+	}
+	h, err := p.Header(last.lsn, new([]byte))
+	if err != nil || h.Kind != entry.KindRecords || outcome.IsSettled(h) {
+		return stable
+	}
+	return min(h.Base, stable)
 }
 
 // sealedBelow returns the end and the size of the dirty segments that lie wholly below LSN end.
