@@ -207,7 +207,7 @@ func (r *restoring) checkMerged(n int) {
 	r.hasMerged = true
 	p := &r.model.partitions[n]
 	isMerged := func(s slot) bool {
-		return s.Offset < p.cleanBelow && r.model.fateOf(s) == undecided && r.point.copied.fateOf(s) == committed
+		return s.Offset < p.cleanBelow && r.model.fateOf(s) == undecided && r.point.copied.fateOf(s) != undecided
 	}
 	require.True(r.t, slices.ContainsFunc(p.slots, isMerged), "compaction has merged no transaction in partition %d", n)
 

@@ -83,7 +83,7 @@ const (
 	unreadable = "the backup could not read it"
 	overtaken  = "a trim, a compaction or a forced promotion came before the next run of the backup"
 	deleted    = "the log was deleted before the next run of the backup"
-	merged     = "compaction had merged a transaction that was committed only during the backup; it is partly there, and older values of its keys may be missing"
+	merged     = "compaction had merged a transaction that ended only during the backup; if that was a commit, it is partly there, and older values of its keys may be missing"
 
 	// These take an offset.
 	undoneCommits = "from offset %d on, transactions are aborted that were committed before that time, since the backup has no offsets of groups that go with them"
