@@ -26,7 +26,7 @@ var serviceDiagram = []row{
 	{"internal/servertest", "cluster server engine auth internal/ports internal/sockets /internal/testheap " + messages},
 	{"internal/apache", "internal/servertest/daemon internal/ports"}, // for tests
 	{"internal/servertest/daemon", ""},
-	{"internal/operator", "client cluster engine internal/sockets " + messages}, // for tests
+	{"internal/operator", "client cluster engine internal/sockets internal/sockets/memnet " + messages}, // for tests
 	{"client", "internal/gather internal/sockets gen/commitlog/v1/commitlogv1connect " + messages},
 	{"server", "internal/kafka internal/kafka/wire internal/group engine internal/backup internal/budget internal/expand auth internal/descriptors internal/plain internal/share gen/commitlog/v1/commitlogv1connect " + messages},
 	{"cluster", "engine auth internal/sockets " + messages},

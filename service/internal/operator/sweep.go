@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/service/internal/sockets"
+	"github.com/tidemark/tidemark/service/internal/sockets/memnet"
 )
 
 // Options choose the damages.
@@ -71,7 +72,7 @@ func isolate(t *testing.T) {
 	require.NoError(t, os.Mkdir(root+"/work", 0o750))
 	t.Chdir(root + "/work")
 	t.Setenv("GOGC", "400") // or each server would tune the collector
-	t.Cleanup(sockets.Replace(new(network)))
+	t.Cleanup(sockets.Replace(new(memnet.Network)))
 
 	// The first Notify starts a goroutine that never ends, so it must not be the one of a server in a bubble.
 	hangups := make(chan os.Signal, 1)
