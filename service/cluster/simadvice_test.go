@@ -60,7 +60,7 @@ var statusLines = []statusLine{
 	{Regexp: regexp.MustCompile(`^since a forced promotion, .*: run tidemark members promote for the others$`)},
 
 	// Only the operator can judge the records of such a copy, and it stays until then.
-	{Regexp: regexp.MustCompile(`a forced promotion has lost the move .* get its records with tidemark dump$`), stays: true},
+	{Regexp: regexp.MustCompile(`a forced promotion has lost the move .* get its records with tidemark dump\. To end this warning`), stays: true},
 }
 
 // kindOf returns nil for a line that the simulation does not know.

@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -539,6 +540,14 @@ func TestACopyThatAForcedPromotionForgetsStaysAndIsNamed(t *testing.T) {
 		time.Sleep(time.Minute)
 		require.True(t, c.warns("b has a copy of log a in "))
 		require.Nil(t, a.a().Leader().Peer, "an empty replica must not serve the log")
+
+		stray := regexp.MustCompile(`b has a copy of log a in (\S+), .* stop b, move that directory away`).FindStringSubmatch(c.warnings())
+		require.NotNil(t, stray, c.warnings())
+		require.NoError(t, b.stop())
+		require.NoError(t, b.disk.RemoveAll(stray[1]))
+		b.start()
+		time.Sleep(time.Minute)
+		require.False(t, c.warns("b has a copy"))
 	})
 }
 

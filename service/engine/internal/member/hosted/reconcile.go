@@ -250,7 +250,8 @@ func (g *Groups) removeObsolete(log *pb.LogCommand) {
 		case s.IsStray(id, dir.Identity().Takeover):
 			strays = append(strays, fmt.Sprintf(
 				"%s has a copy of %s in %s, and a forced promotion has lost the move that brought it there. "+
-					"If the partition has no leader, get its records with tidemark dump", dir.Name, at.Name, at.Dir))
+					"If the partition has no leader, get its records with tidemark dump. "+
+					"To end this warning, stop %[1]s, move that directory away, and start it", dir.Name, at.Name, at.Dir))
 		case s.IsObsolete(id):
 			dir.Logger.Info("removing a replica that its partition no longer needs", "partition", at.Name, "path", at.Dir)
 			removeErr := at.Remove(dir)
