@@ -63,7 +63,7 @@ func TestNoPlantedValueIsReadableAfterRecyclingCompactionAndRotation(t *testing.
 	require.NoError(t, process.Stop(syscall.SIGTERM))
 
 	old := write(t, "old", string(first))
-	require.Contains(t, tidemark("verify", "data").ok(t), "only the checksums are checked")
+	require.Regexp(t, `(?s)only the checksums are checked.*is sound, as far as`, tidemark("verify", "data").ok(t))
 	require.Contains(t, tidemark("verify", "data", "--keys", "keys").ok(t), planted+"log")
 	tidemark("verify", "data", "--keys", old).fails(t, exitError, "Add the key with that id")
 	require.Contains(t, tidemark("dump", "data", "--keys", "keys").ok(t), planted+"key")

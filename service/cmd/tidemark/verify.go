@@ -88,8 +88,12 @@ func (c *verifyCommand) Run(t *tool) error {
 			rows = append(rows, fmt.Sprintf("%s\t%d\t%d\t%d\t%s", r.Log, r.Partition, r.Start, r.Next, r.Verdict))
 		}
 	}
+	verdict := worst.String()
+	if worst == engine.Sound && c.lacksKeys(reports) {
+		verdict += ", as far as the checksums tell"
+	}
 	if !t.json {
-		t.put(nil, "%s\n\n%s%s is %s.", columns(rows...), findings+describeNotes(notes)+describeCoverage(reports)+c.describeEncryption(reports), c.Dir, worst)
+		t.put(nil, "%s\n\n%s%s is %s.", columns(rows...), findings+describeNotes(notes)+describeCoverage(reports)+c.describeEncryption(reports), c.Dir, verdict)
 	}
 	return exitOf[worst]
 }
@@ -122,13 +126,18 @@ func describeCoverage(reports []engine.Report) string {
 	return text + "\n\n"
 }
 
+func (d dataArgument) lacksKeys(reports []engine.Report) bool {
+	return d.Keys == "" && slices.ContainsFunc(reports, func(r engine.Report) bool { return r.Encrypted })
+}
+
 // describeEncryption returns a paragraph with an empty line after it, or nothing.
 func (d dataArgument) describeEncryption(reports []engine.Report) string {
+	if d.lacksKeys(reports) {
+		return "The data is encrypted, so only the checksums are checked. With --keys, verify also finds missing and misplaced files.\n\n"
+	}
 	var entries, partitions uint64
 	for _, r := range reports {
-		if r.Encrypted && d.Keys == "" {
-			return "The data is encrypted, so only the checksums are checked. With --keys, verify also finds missing and misplaced files.\n\n"
-		} else if r.Plain > 0 {
+		if r.Plain > 0 {
 			entries, partitions = entries+r.Plain, partitions+1
 		}
 	}
