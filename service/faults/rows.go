@@ -41,7 +41,7 @@ var rows = map[string]struct {
 	"22":      {"a catch-up behind a slow link", slowCatchUps},
 	"23":      {"an import fills slow links", slowImports},
 	"24":      {"transactions, with kills, a move and restores", transactions},
-	"upgrade": {"upgrade one member at a time", upgrades},
+	"upgrade": {"upgrade one member at a time, and go back", upgrades},
 	"control": {"the rig must notice disks that ignore syncs", control},
 	"smoke":   {"many faults, once each", smoke},
 }

@@ -178,10 +178,9 @@ func replacements(r *rig) {
 	r.finish()
 }
 
-// upgrades starts a cluster on an earlier release. The first two members lead when their turn
-// comes; one stops as planned, and the other is killed. After each upgrade, each member leads once.
+// upgrades starts a cluster on an earlier release, and upgrades it under load.
 // Kafka's consumer protocol and its transactions must be refused until the last member is upgraded, and work from then on.
-// In the end the leaders must spread, and a log from the earlier release moves.
+// Then the leaders must spread, and a log from the earlier release moves. If that release has both features, the cluster goes back to it.
 func upgrades(r *rig) {
 	r.crowd = 16
 	r.widen(6)
@@ -194,6 +193,34 @@ func upgrades(r *rig) {
 	r.settle()
 	r.hold(r.between(2, 3))
 	mustRefuse := !r.offersConsumerProtocol(r.members[0])
+	r.changeProgram(r.program, "is upgraded", func(m *member) {
+		if mustRefuse {
+			r.refusesConsumerProtocol(m)
+			r.refusesTransactions(m)
+		}
+	})
+	r.servesConsumerProtocol()
+	r.servesTransactions()
+	r.kill(r.members...)
+	r.start(r.members...)
+	r.awaitEven("after the upgrade")
+	r.tidemark("logs", "update", wideName, "--replication-factor", "2")
+	r.awaitMoves()
+	r.tidemark("members", "drain", r.pick(r.members).name)
+	r.awaitMoves()
+	r.awaitEven("with a replication factor of 2 and a drain")
+	if !mustRefuse { // otherwise the earlier release lacks the format
+		r.changeProgram(r.old, "has gone back", func(*member) {})
+		r.servesConsumerProtocol()
+		r.servesTransactions()
+	}
+	r.finish()
+}
+
+// changeProgram restarts one member after another with a program. The first two lead when their turn comes; one stops as
+// planned, and the other is killed. After each restart, each member leads once. While the versions differ, it calls
+// whileMixed with the restarted member as the leader.
+func (r *rig) changeProgram(program, done string, whileMixed func(*member)) {
 	for i, at := range r.random.Perm(len(r.members)) {
 		m := r.members[at]
 		if i < 2 {
@@ -206,31 +233,19 @@ func upgrades(r *rig) {
 			} else {
 				r.stop(m)
 			}
-			m.program = r.program
+			m.program = program
 			r.start(m)
 			r.settle()
 			r.awaitHealth()
 		})
-		r.figure("%s, a %s, is upgraded: write gap %.2f s", m.name, role, r.gaps([]check.Span{span}, protocols...)[0].Seconds())
+		r.figure("%s, a %s, %s: write gap %.2f s", m.name, role, done, r.gaps([]check.Span{span}, protocols...)[0].Seconds())
 		for _, next := range r.members {
 			r.tidemark("transfer", next.name)
 			r.settle()
-			if mustRefuse && next == m && i < len(r.members)-1 {
-				r.refusesConsumerProtocol(m)
-				r.refusesTransactions(m)
+			if next == m && i < len(r.members)-1 {
+				whileMixed(m)
 			}
 			r.hold(r.between(0.5, 1))
 		}
 	}
-	r.servesConsumerProtocol()
-	r.servesTransactions()
-	r.kill(r.members...)
-	r.start(r.members...)
-	r.awaitEven("after the upgrade")
-	r.tidemark("logs", "update", wideName, "--replication-factor", "2")
-	r.awaitMoves()
-	r.tidemark("members", "drain", r.pick(r.members).name)
-	r.awaitMoves()
-	r.awaitEven("with a replication factor of 2 and a drain")
-	r.finish()
 }
