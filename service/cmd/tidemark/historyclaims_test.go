@@ -40,7 +40,7 @@ type shortPartition struct {
 // whyShort has a group for each reason.
 const whyShort = `(a trim, a compaction or a forced promotion came before the next run of the backup)?(?:; )?` +
 	`(compaction had merged a transaction that ended only during the backup; if that was a commit, it is partly there, and older values of its keys may be missing)?(?:; )?` +
-	`(?:from offset (\d+) on, transactions are aborted that were committed before that time, since the backup has no offsets of groups that go with them)?`
+	`(?:from offset (\d+) on, transactions that were committed before that time are aborted, because the offsets of the groups are older)?`
 
 // parseRestore fails the test for a sentence that it does not know.
 func (h *history) parseRestore(text string) restoreClaims {

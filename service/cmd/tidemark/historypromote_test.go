@@ -102,7 +102,7 @@ func (h *history) promoteStandby() {
 		p.cleanBelow = max(p.cleanBelow, min(lost.partitions[n].cleanBelow, p.end())) // the old leader may keep its runs
 	}
 	require.Contains(h.t, said, `"tidemark append --records -f FILE" appends those records again.`)
-	require.Contains(h.t, said, "For a log with transactions, append only *.committed.diverged.")
+	require.Contains(h.t, said, "For a partition with transactions, append only *.committed.diverged.")
 	for _, id := range h.model.open() {
 		h.model.decisions[id] = decision{aborted, time.Now()}
 	}

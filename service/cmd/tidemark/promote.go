@@ -152,7 +152,7 @@ func (c *promoteCommand) nextSteps(status *client.Status) string {
 		"  2. Run \"tidemark members promote NAME\" to let it vote.\n"+
 		"  3. Look at its files *.diverged. \"tidemark append --records -f FILE\" appends those records again.\n"+
 		"     Add --log and --partition: orders-2.*.diverged has partition 2 of orders. Do not append meta.*.diverged.\n"+
-		"     For a log with transactions, append only *.committed.diverged. Another file may have aborted records.\n"+
+		"     For a partition with transactions, append only *.committed.diverged. Another file may have aborted records.\n"+
 		"     A file *.undecided has open transactions: append it only if their producers have seen a commit.",
 		strings.Join(others, ", "), c.Name)
 }

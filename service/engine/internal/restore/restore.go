@@ -86,7 +86,7 @@ const (
 	merged     = "compaction had merged a transaction that ended only during the backup; if that was a commit, it is partly there, and older values of its keys may be missing"
 
 	// These take an offset.
-	undoneCommits = "from offset %d on, transactions are aborted that were committed before that time, since the backup has no offsets of groups that go with them"
+	undoneCommits = "from offset %d on, transactions that were committed before that time are aborted, because the offsets of the groups are older"
 	lostMarkers   = "from offset %d on, transactions are aborted whose markers the backup lacks"
 )
 
