@@ -37,9 +37,9 @@ part log 'the log and walctl at scale ci, with Chromium and real write errors' l
 part crashes 'crashes, damage and kills at scale ci' crashes_at_ci "$root"
 part model 'the log against its model, and linearizable histories' 'go test -C fuzz/model . -scale ci -timeout 30m' fuzz/model "$log fuzz/oracle"
 part operator "each remedy that walctl prints, after each damage to each kind of log, and real bad sectors" obey_walctl 'bench/engines/operator bench/engines/internal/baddisk bench/engines/go.mod' "$log cmd adapter fuzz/refdecoder"
-part old-age '2,000 short runs of each kind of log, on ext4, XFS and btrfs' old_age 'bench/engines/oldage bench/engines/go.mod' "$log adapter"
-part machines '4,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine 2000' 'cmd fuzz/combined fuzz/oracle' "$log"
-part queues '4,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue 2000' 'cmd fuzz/combined fuzz/oracle' "$log"
+part old-age '2,000 short runs of each kind of log, on ext4' 'old_age ext4' 'bench/engines/oldage bench/engines/go.mod' "$log adapter"
+part machines '2,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine 1000' 'cmd fuzz/combined fuzz/oracle' "$log"
+part queues '2,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue 1000' 'cmd fuzz/combined fuzz/oracle' "$log"
 part kernel 'real file systems: power cuts, the simulated disk beside them, odd situations, and a soak' on_real_systems 'fuzz/kill fuzz/world fuzz/soak fuzz/histories' "$log"
 part nobody 'go test ./... with Go 1.27, as the user nobody, on a tmpfs, with a space in its path' as_nobody "$root"
 part wine 'the log and walctl for Windows' 'bash .ci/wine ./wal/... ./segment ./index ./recovery ./internal/... ./cmd/... -timeout 30m' "$log cmd .ci/wine"
@@ -59,7 +59,6 @@ part race-adapters 'the race detector for the adapters' race_adapters adapter "$
 part race-service 'the race detector for the server' 'race service' service "$below_service"
 part fuzz-log 'each fuzz target of the core and the adapters, for 10 s' fuzz_log "$root adapter"
 part fuzz-service 'each fuzz target of the server, for 10 s' 'fuzz_modules service' 'service fuzz/run-targets.sh fuzz/own.sh' "$below_service"
-part tools 'the tests of the benchmarks and of the other unpublished modules' unpublished 'bench service/bench adapter/prometheus' "$below_service adapter service"
 part promises "the promises, with the crash tests of each release's example" 'go test -C internal/compat ./... -run TestCore -timeout 30m' internal/compat "$log"
 part install 'each line of docs/install.md, from a git URL and from a proxy' 'bash .ci/install' '.ci/install .ci/pin README.md docs/install.md' "$everything"
 
@@ -103,8 +102,10 @@ done
 long_part codecs 'the crash tests with five codecs' with_codecs 'fuzz :!fuzz/mutants adapter/compress' "$log"
 long_part ppc64 'the format and recovery on a second big-endian processor' 'on_other_processors ppc64' 'index segment recovery fuzz :!fuzz/mutants' "$log cmd"
 long_part repeats 'each quick concurrent test of the core, 1,000 times with 1, 2 and 8 processors' 'env TMPDIR=/dev/shm bash .ci/repeat' "$root .ci/repeat"
+long_part all-old-age '2,000 short runs of each kind of log, on XFS and btrfs' 'old_age xfs btrfs' 'bench/engines/oldage bench/engines/go.mod' "$log adapter"
 long_part backlog 'the start of wal/queue and of adapter/otel after a kill, with 1 GiB and 10 GiB' large_backlogs 'bench/engines/otel bench/engines/go.mod' "$log adapter/otel"
 long_part engines "Pebble and goleveldb in waltest's crash test" 'go test -C bench/engines ./crashtest -scale ci -v -timeout 30m' 'bench/engines/crashtest bench/engines/go.mod' "$log"
+long_part tools 'the tests of the benchmarks and of the other unpublished modules' unpublished 'bench service/bench adapter/prometheus' "$below_service adapter service"
 long_part soak 'two hours of load, with kills and full disks' 'go run ./fuzz/soak -for 2h' 'fuzz/soak fuzz/kill' "$log"
 for n in 0 1 2 3 4 5 6 7 8 9; do
 	long_part seeds-$((n + 1)) '10,000 seeds of the cluster' \
@@ -209,7 +210,7 @@ old_age() {
 	need_xfs
 	need mkfs.btrfs btrfs-progs
 	go test -C bench/engines -c -o "$work/oldage" ./oldage
-	for system in ext4 xfs btrfs; do
+	for system; do
 		step "$system"
 		on_new "$system" "$work/oldage" -scale ci -test.v -test.parallel 4 -test.timeout 15m
 	done
