@@ -61,6 +61,7 @@ type history struct {
 	places    map[*batch]uint64         // the offset of its first record
 	sequences map[entry.Producer]uint32 // the next one of each id and epoch
 	outcomes  map[uint64]bool           // by the number in a marker: whether it commits
+	merged    map[uint64]bool           // the commits whose batches are compacted, and whose marker a forced promotion has lost
 	leaders   map[uint64]string         // by epoch
 	epoch     uint64                    // the highest in which a member has shown new records
 	start     uint64                    // the highest that a member has shown

@@ -64,6 +64,7 @@ func (e *era) history(id stream) *history {
 	if e.histories[id] == nil {
 		e.histories[id] = &history{
 			places: map[*batch]uint64{}, sequences: map[entry.Producer]uint32{}, outcomes: map[uint64]bool{}, leaders: map[uint64]string{},
+			merged: map[uint64]bool{},
 		}
 	}
 	return e.histories[id]

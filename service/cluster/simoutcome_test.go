@@ -131,13 +131,16 @@ func (v *view) addMarker(marker fact) {
 
 // isCommitted reports whether a committed reader gets that record.
 func (h *history) isCommitted(f fact) bool {
-	return !f.isMarker() && (f.transaction == 0 || h.outcomes[f.transaction])
+	return !f.isMarker() && (f.transaction == 0 || h.outcomes[f.transaction] || h.merged[f.transaction])
 }
 
 // mayDrop reports whether compaction may drop a fact without a later record of its key.
 func (v *view) mayDrop(f fact) bool {
 	commit, ended := v.outcomes[f.transaction]
 	s := v.process.sim
+	if v.merged[f.transaction] {
+		return false
+	}
 	s.check(f.transaction == 0 || ended, "lost records: compaction of %v has removed %v of an open transaction", v, f)
 	if f.isMarker() {
 		s.counts["markers compacted"]++
@@ -188,9 +191,26 @@ func (v *view) readCommitted(from uint64) bool {
 	return true
 }
 
+// wasCommittedEarlier reports whether an era before a forced promotion has the marker of that commit. A survivor may have
+// the compacted batches without it, if it has got them in a snapshot. They stay committed, even if its coordinator then aborts the transaction.
+func (v *view) wasCommittedEarlier(transaction uint64) bool {
+	for e := v.era.parent; e != nil; e = e.parent {
+		if e.history(v.stream).outcomes[transaction] {
+			return true
+		}
+	}
+	return false
+}
+
 func (v *view) checkOutcome(e entry.Entry, aborted bool) {
 	s := v.process.sim
 	commit, ended := v.outcomes[e.Transaction]
+	if !commit && e.Compacted && v.wasCommittedEarlier(e.Transaction) {
+		v.merged[e.Transaction] = true
+	}
+	if v.merged[e.Transaction] { // all members must agree, also those that have not compacted it
+		commit, ended = true, true
+	}
 	s.check(e.Transaction == 0 || ended, "open read: %v yields offset %d before its marker", v, e.Base)
 	s.check(aborted == (ended && !commit), "aborted read: %v says aborted=%t for offset %d, against its marker", v, aborted, e.Base)
 	if aborted {
