@@ -275,17 +275,23 @@ func (d *Dir) CheckUnused() error {
 	if err != nil {
 		return err
 	}
-	if slices.Contains(names, LogsDir) {
-		return d.MissingIdentity()
-	}
+	hasLogs := slices.Contains(names, LogsDir)
 	for _, name := range names {
 		switch {
 		case name == metaDir, name == journal.Dir, name == identityFile+files.TempSuffix, name == restoringFile, isOfFileSystem(name):
+		case name == LogsDir, hasLogs && isOfUsedServer(name):
+			return d.MissingIdentity()
 		default:
 			return fmt.Errorf("%s is not a data directory, and not empty: it has %q", d.Path, name)
 		}
 	}
 	return nil
+}
+
+// isOfUsedServer reports whether only a server that has run makes a file with that name in its directory.
+func isOfUsedServer(name string) bool {
+	return slices.Contains([]string{ballastFile, checkedKeysFile, damagedFile}, name) ||
+		slices.Contains([]string{DivergedSuffix, UndecidedSuffix}, filepath.Ext(name))
 }
 
 func NotEmpty(dir string) error {
