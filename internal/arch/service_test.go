@@ -96,7 +96,7 @@ var serviceDiagram = []row{
 	{"engine/internal/catalog/rosters", ofEngine("catalog/takeovers") + "engine/raft " + messages},
 	{"engine/internal/catalog/takeovers", messages},
 	{"engine/internal/placement", ""},
-	{"engine/internal/storage", "engine/raft compact internal/descriptors internal/gate /internal/archivefile /internal/human " + messages},
+	{"engine/internal/storage", "engine/raft compact internal/descriptors internal/gate /internal/human " + messages},
 	{"engine/raft", "internal/gather " + messages},
 
 	{"compact", "internal/gate"},

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tidemark/tidemark/internal/archivefile"
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
@@ -39,6 +38,9 @@ func (d *Dir) checkNotAwaited(at Location) error {
 	return Translate(at.Name, err)
 }
 
+// givingUpName is the mark that walctl leaves in a log whose records it gives up. It is part of the stored format.
+const givingUpName = ".giving-up"
+
 // lossName is in the directory of a write-ahead log that has given up records. It says where the server has gone on.
 // Only the operator removes it.
 const lossName = ".gave-up"
@@ -64,7 +66,7 @@ func (l *losses) sorted() []Location {
 // keepLossMark renames the mark that walctl leaves, since wal.Open would remove it. That needs no space.
 // The file of an earlier loss stays, and covers this one too.
 func (d *Dir) keepLossMark(at Location) error {
-	mark := filepath.Join(at.WALDir, archivefile.GivingUp)
+	mark := filepath.Join(at.WALDir, givingUpName)
 	if _, err := d.Read(mark); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
@@ -108,7 +110,7 @@ func (d *Dir) AcceptedLoss(p Location) string {
 
 // HasGivenUp reports whether walctl has given up records at p, and no server has opened that log since.
 func (d *Dir) HasGivenUp(p Location) bool {
-	_, err := d.Read(filepath.Join(p.WALDir, archivefile.GivingUp))
+	_, err := d.Read(filepath.Join(p.WALDir, givingUpName))
 	return err == nil
 }
 
