@@ -224,7 +224,7 @@ func TestARestoreToATimeNamesThePartitionsOfEarlierCommitsThatItAborts(t *testin
 		n, result := v.restore(RestoreOptions{At: afterCommit})
 		n.shows("a", "kept")
 		require.Equal(t, []string{"a", "b", "new"}, shortLogs(result))
-		require.Contains(t, result.Short[0].Why, "from offset 2 on, transactions are aborted that were committed")
+		require.Contains(t, result.Short[0].Why, "from offset 2 on, transactions that were committed before that time are aborted")
 		require.Equal(t, 3, result.Aborted)
 		require.Equal(t, first.AsOf, result.TransactionsAsOf)
 		require.True(t, afterCommit.Equal(result.AsOf))

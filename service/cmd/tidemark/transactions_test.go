@@ -249,7 +249,7 @@ func TestRestoreToATimeAdmitsTheCommitsThatItAborts(t *testing.T) {
 	r := tidemark("restore", "b", "--data", "new", "--at", at)
 	require.Equal(t, exitDoubtful, r.code)
 	require.Contains(t, r.stdout, "Except in the partitions below, it has the records that were acknowledged before")
-	require.Contains(t, r.stdout, "Log table ends before offset 2: from offset 0 on, transactions are aborted that were committed")
+	require.Contains(t, r.stdout, "Log table ends before offset 2: from offset 0 on, transactions that were committed before that time are aborted")
 
 	// The manual says that a later time has them.
 	tidemark("restore", "b", "--data", "later", "--at", nextMillisecond()).ok(t)
