@@ -8,8 +8,8 @@ replace (
 )
 
 require (
-	github.com/tidemark/tidemark v0.0.0-20270104201704-530361d8a620
-	github.com/tidemark/tidemark/adapter/compress v0.0.0-20270104201704-530361d8a620
+	github.com/tidemark/tidemark v0.0.0-20270104203219-00c6d702ccd5
+	github.com/tidemark/tidemark/adapter/compress v0.0.0-20270104203219-00c6d702ccd5
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/collector/component v1.72.0
 	go.opentelemetry.io/collector/component/componentstatus v0.166.0

@@ -6,7 +6,7 @@ replace github.com/tidemark/tidemark => ../..
 
 require (
 	github.com/prometheus/client_golang v1.24.1
-	github.com/tidemark/tidemark v0.0.0-20270104201704-530361d8a620
+	github.com/tidemark/tidemark v0.0.0-20270104203219-00c6d702ccd5
 	github.com/stretchr/testify v1.12.1
 )
 
