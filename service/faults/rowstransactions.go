@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -345,7 +347,9 @@ func (m *market) checkRestore(name string, p point, args ...string) {
 	r, server := m.r, m.r.members[0]
 	server.data = filepath.Join(r.dir, fmt.Sprint("restored-", p.began.Milliseconds()))
 	output, err := execute(patience, r.program, append([]string{"restore", "--data", server.data}, args...)...)
-	r.must(err)
+	if !slices.Contains(args, "--at") || !abortsOnlyLaterCommits(output, err) {
+		r.must(err)
+	}
 	r.note("%s", output)
 	r.launch(server)
 	r.awaitAnswer(server)
@@ -367,6 +371,22 @@ func (m *market) checkRestore(name string, p point, args ...string) {
 	r.stop(server)
 	_, err = execute(patience, r.program, "verify", server.data)
 	r.must(err)
+}
+
+var undoneCommits = regexp.MustCompile(`before offset \d+: from offset \d+ on, transactions that were committed before that time are aborted[^;]*$`)
+
+// abortsOnlyLaterCommits reports whether a restore has exited with 3 for one reason: the commits between the last run and --at.
+func abortsOnlyLaterCommits(output []byte, err error) bool {
+	exit, hasRun := errors.AsType[*exec.ExitError](err)
+	if !hasRun || exit.ExitCode() != 3 {
+		return false
+	}
+	for line := range strings.Lines(string(output)) {
+		if strings.HasPrefix(line, "  Log ") && !undoneCommits.MatchString(line) {
+			return false
+		}
+	}
+	return true
 }
 
 // allValues returns the committed records of a partition.
