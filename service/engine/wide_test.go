@@ -381,6 +381,7 @@ func TestFilelessPartitionsFoundAClusterInsideTheReserve(t *testing.T) {
 		r.options.Name = "a"
 		r.options.Cluster = &Cluster{Network: link{newFleet(t), "a"}, PeerAddress: "a", ClientAddress: "http://a", Bootstrap: true}
 		r.restart()
+		synctest.Wait() // an election may be replacing the vote file
 		require.Equal(t, []string{"fileless", "votes-0"}, r.names(dirOfA))
 	})
 }
