@@ -12,7 +12,8 @@ import (
 // logFailure is why a checkpoint of a log has failed. The log itself learns that only with its next write.
 type logFailure struct {
 	err   error
-	lasts bool // bytes may be lost, so no later checkpoint helps
+	lasts bool  // bytes may be lost, so no later checkpoint helps
+	of    *file // unless it lasts: only a checkpoint of this segment ends it, and none of another
 }
 
 // FailedLogs returns the absolute directories of the open logs for which [Journal.LogErr] returns an error, in order.
@@ -59,12 +60,12 @@ func (d *directory) noteFailure(f logFailure) (isFirst bool) {
 	return before.err == nil
 }
 
-func (d *directory) forgetPassingFailure() {
-	j := d.journal
+func (f *file) forgetPassingFailure() {
+	j := f.dir.journal
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if !j.mu.failedLogs[d.path].lasts {
-		delete(j.mu.failedLogs, d.path)
+	if j.mu.failedLogs[f.dir.path].of == f {
+		delete(j.mu.failedLogs, f.dir.path)
 	}
 }
 
@@ -77,8 +78,8 @@ func (f *file) noteCheckpoint(err error) {
 			f.dir.journal.options.Logger.Error("journal: a segment cannot be written", "err", f.failed)
 		}
 	case err == nil:
-		f.dir.forgetPassingFailure()
+		f.forgetPassingFailure()
 	case vfs.IsNotOpen(err) && !lacksDescriptor:
-		f.dir.noteFailure(logFailure{err: err})
+		f.dir.noteFailure(logFailure{err: err, of: f})
 	}
 }
