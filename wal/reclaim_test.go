@@ -212,20 +212,17 @@ func TestContextEndsTheWaitOfReclaim(t *testing.T) {
 
 func TestReclaimWritesNothingIfThereIsNoSpaceToGain(t *testing.T) {
 	for _, ready := range []bool{false, true} {
-		var changes []vfs.Call
-		fsys := intercept(memfs.NewMem(), func(c vfs.Call) error {
-			if on(vfs.WriteAt, vfs.Sync, vfs.Create, vfs.Remove, vfs.Rename)(c) {
-				changes = append(changes, c)
-			}
-			return nil
-		})
-		bubble(t, Options{FS: fsys, KeepReady: ready}, func(t *testing.T, l *testLog) {
+		trace := memfs.NewTrace(memfs.NewMem())
+		trace.Except(vfs.Close)
+		bubble(t, Options{FS: trace, KeepReady: ready}, func(t *testing.T, l *testLog) {
 			idle := func() {
 				t.Helper()
 				l.settleFront()
-				changes = nil
+				l.settle()
+				trace.Take()
 				l.reclaim()
-				require.Empty(t, changes)
+				l.settle()
+				require.Empty(t, trace.Take())
 			}
 			idle()
 			l = l.append("one").reopen()
