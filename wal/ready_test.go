@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -84,6 +85,35 @@ func TestCloseLeavesASmallSegmentWithTheNextID(t *testing.T) {
 		next := uint64(l.Stats().Segments + 1)
 		l.close()
 		require.Equal(t, 128<<10, len(content(t, l.memory(), segment.Path("log", next))))
+	})
+}
+
+// Close replaces a ready segment in a reused file. Meanwhile a removal sets another file aside.
+func TestCloseLeavesASegmentBesideARemoval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := memfs.NewMem()
+		removal := newGate(mem)
+		replacement := newGate(removal)
+		l := open(t, Options{FS: replacement, KeepReady: true, SegmentSize: reusing.SegmentSize}).turnOver(5)
+		segments := l.Segments()
+		ready := segment.Path("log", segments[len(segments)-1].ID+1)
+		require.True(t, l.header(ready).Reused())
+
+		removal.shut(t, onFile(vfs.Rename, segments[0].Path), nil)
+		l.truncateFront(segments[1].First)
+		synctest.Wait()
+		require.True(t, removal.held())
+		replacement.shut(t, onFile(vfs.Remove, ready), nil)
+		closed := begin(l.Close)
+		require.True(t, replacement.held())
+		removal.open()
+		synctest.Wait()
+		replacement.open()
+		require.NoError(t, <-closed)
+
+		require.Contains(t, list(t, mem, "log"), filepath.Base(ready))
+		require.Empty(t, l.spares())
+		require.Len(t, l.openAgain().Segments(), len(segments)-1, "Open has begun a segment")
 	})
 }
 

@@ -79,7 +79,7 @@ func (s *Supply) countUnread(unread <-chan struct{}) {
 	}()
 }
 
-// setAside keeps the file of a dropped segment for reuse, and reports whether it did. It keeps a
+// setAside keeps the file of a dropped segment for reuse, and reports whether path is gone. It keeps a
 // file only if that has about the size of the next segment, if fewer than MaxSpares are kept, and
 // if each append waits for a sync. Otherwise a reused file would save no time.
 func (s *Supply) setAside(path string) bool {
@@ -98,9 +98,21 @@ func (s *Supply) setAside(path string) bool {
 	if spare == "" {
 		return false
 	}
+	if !s.addSpare(spare, size) {
+		s.delete(spare)
+	}
+	return true
+}
+
+// addSpare keeps a file for reuse, unless FreeSpares has run while it was set aside. Leave and StartSmall
+// rely on that: their next segment must be a new file.
+func (s *Supply) addSpare(path string, size int64) (added bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.spares = append(s.mu.spares, spare)
+	if s.mu.scarce {
+		return false
+	}
+	s.mu.spares = append(s.mu.spares, path)
 	s.mu.spareSize = size
 	return true
 }

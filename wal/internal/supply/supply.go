@@ -71,7 +71,7 @@ type Supply struct {
 		urgent    bool     // MakeAhead has begun the next segment at once, for its zeros
 		spares    []string // paths of the files kept for reuse
 		spareSize int64    // about how many bytes each of spares has
-		scarce    bool     // the disk was full: keep no files
+		scarce    bool     // FreeSpares has run since the last segment was made: keep no files
 		closed    bool
 		until     time.Time // with closed: until then files are removed
 	}
