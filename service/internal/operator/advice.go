@@ -62,7 +62,7 @@ var sentences = []*sentence{
 
 	// The advice stands elsewhere.
 	says(`Run "tidemark verify DIR" on the server's data directory. It says what is affected, and what to do.`, nil), // see sendsToVerify
-	says(`Follow the steps for the journal, which stand under the meta log.`, nil),
+	says(`Follow the steps for the journal, above.`, nil),
 
 	// A start.
 	says(`Start the server. It cuts that write off, and no acknowledged record is lost.`, startServer),

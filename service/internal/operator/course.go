@@ -304,16 +304,23 @@ func (c *course) checkBackup(v view, warned []partition) {
 	}
 }
 
+// checkKnown checks all notices, also those that the remedy of an earlier one outdates.
+func (c *course) checkKnown(notices []notice) {
+	for _, n := range notices {
+		if _, unknown := stepsOf(n); unknown != "" {
+			c.broken(adviceIsKnown, "%q", unknown)
+		}
+	}
+}
+
 // obey does the first untried remedy of each notice, and reports whether there was any.
 // If the notices have none, but send the operator to verify, it obeys verify.
 func (c *course) obey(notices []notice) (acted bool) {
 	done := map[string]bool{} // for an earlier one of these notices
 	hasAdvice := false
+	c.checkKnown(notices)
 	for _, n := range notices {
-		steps, unknown := stepsOf(n)
-		if unknown != "" {
-			c.broken(adviceIsKnown, "%q", unknown)
-		}
+		steps, _ := stepsOf(n)
 		hasAdvice = hasAdvice || len(steps) > 0
 		c.outdatesAll = len(n.about) == 0
 		i := slices.IndexFunc(steps, func(s step) bool {
