@@ -373,7 +373,10 @@ func (m *market) checkRestore(name string, p point, args ...string) {
 	r.must(err)
 }
 
-var undoneCommits = regexp.MustCompile(`before offset \d+: from offset \d+ on, transactions that were committed before that time are aborted[^;]*$`)
+var (
+	shortPartition = regexp.MustCompile(`(?m)^  Log .*$`)
+	undoneCommits  = regexp.MustCompile(`before offset \d+: from offset \d+ on, transactions that were committed before that time are aborted[^;]*$`)
+)
 
 // abortsOnlyLaterCommits reports whether a restore has exited with 3 for one reason: the commits between the last run and --at.
 func abortsOnlyLaterCommits(output []byte, err error) bool {
@@ -381,12 +384,9 @@ func abortsOnlyLaterCommits(output []byte, err error) bool {
 	if !hasRun || exit.ExitCode() != 3 {
 		return false
 	}
-	for line := range strings.Lines(string(output)) {
-		if strings.HasPrefix(line, "  Log ") && !undoneCommits.MatchString(line) {
-			return false
-		}
-	}
-	return true
+	listed := shortPartition.FindAll(output, -1)
+	hasOtherReason := func(line []byte) bool { return !undoneCommits.Match(line) }
+	return len(listed) > 0 && !slices.ContainsFunc(listed, hasOtherReason)
 }
 
 // allValues returns the committed records of a partition.
