@@ -78,7 +78,12 @@ func (s selection) each(t *tool, log *client.Log, start client.Start, options *c
 	if left == 0 {
 		return nil
 	}
+	isFirst := true
 	for r, err := range log.Tail(t.ctx, start, options) {
+		if isFirst && s.Last != nil && reason.Of(err) == reason.Trimmed { // a trim has come after findLast
+			return selection{Limit: s.Limit}.each(t, log, client.Earliest(), options, do)
+		}
+		isFirst = false
 		if err == nil {
 			err = do(r)
 		}

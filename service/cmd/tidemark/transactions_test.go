@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/internal/servertest"
+	"github.com/tidemark/tidemark/service/reason"
 )
 
 // begin appends a batch for each value to the log "default", in a transaction that stays open.
@@ -199,6 +200,29 @@ func TestLastCountsRecordsAndNoMarkers(t *testing.T) {
 	tidemark("trim", "--before=7").ok(t)
 	require.Equal(t, "three\n", tidemark("read", "--values", "--last=2").ok(t))
 	require.Equal(t, "three\n", tidemark("read", "--values", "--last=18446744073709551615").ok(t))
+}
+
+func TestLastBeginsAtTheOldestRecordIfATrimPassesItsStart(t *testing.T) {
+	server, err := client.New(connect(t).Addr, nil)
+	require.NoError(t, err)
+	defer server.Close()
+	log := server.Log("default")
+	tidemark("append", "one", "two", "three", "four").ok(t)
+	last := selection{Last: new(uint64(3)), Limit: new(uint64(2))}
+	start, err := last.start(t.Context(), log, client.Earliest())
+	require.NoError(t, err)
+	tidemark("trim", "--before=2").ok(t)
+
+	var values []string
+	collect := func(r *client.Record) error {
+		values = append(values, string(r.Value))
+		return nil
+	}
+	require.NoError(t, last.each(&tool{ctx: t.Context()}, log, start, nil, collect))
+	require.Equal(t, []string{"three", "four"}, values)
+
+	from := selection{From: &place{start: start}}
+	require.Equal(t, reason.Trimmed, reason.Of(from.each(&tool{ctx: t.Context()}, log, start, nil, collect)), "--from skips nothing")
 }
 
 // newTable creates the compacted log "table", and returns a transactional producer for it.
