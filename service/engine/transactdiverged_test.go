@@ -83,6 +83,7 @@ func TestATailThatRaftReplacesIsSavedWithoutItsAbortedRecords(t *testing.T) {
 		aborted.abort()
 		a.crash()
 		f.dropEntries(func(string, bool) bool { return false })
+		f.leader() // or a may win the election, and keep its tail
 		f.settle()
 		a.start()
 		f.settle()
