@@ -178,7 +178,7 @@ func (c *course) serve() []notice {
 	return notices
 }
 
-// status gives a cluster time to become healthy.
+// status gives a cluster time to become healthy, and to copy damaged partitions again.
 func (c *course) status() []notice {
 	line := "tidemark status"
 	if c.site.isMember {
@@ -193,11 +193,15 @@ func (c *course) status() []notice {
 		if found := remarks.FindStringSubmatch(out.text); found != nil {
 			c.hear(noticesOfLines(found[1]))
 		}
+		mayWait := c.site.isMember && time.Now().Before(deadline)
+		if mayWait && out.exit == 0 && moves.MatchString(out.text) {
+			continue
+		}
 		if out.exit == 0 {
 			c.record(line, out)
 			return nil
 		}
-		if !c.site.isMember || time.Now().After(deadline) || waitsToBeAdded.MatchString(out.text) {
+		if !mayWait || waitsToBeAdded.MatchString(out.text) {
 			c.record(line, out)
 			return noticesOfStatus(out.text)
 		}

@@ -22,6 +22,7 @@ var (
 	// The parts of the status.
 	health  = regexp.MustCompile(`(?m)^Health +(.*\n(?: .*\n)*)`)
 	remarks = regexp.MustCompile(`(?m)^Notices +(.*\n(?: .*\n)*)`)
+	moves   = regexp.MustCompile(`(?m)^Moves `)
 
 	// The two ways to name a partition. A path may also name a whole log.
 	byName = regexp.MustCompile(`\b[Ll]og (` + strings.Join(logNames, "|") + `|#\d+)(?:, partition (\d+)|, in the partitions ([\d to,]+),)?`)
