@@ -85,8 +85,6 @@ func TestSnapshotInABadPageIsLoudUntilARemedy(t *testing.T) {
 			for range 2 {
 				sameError(t, raft.ErrSnapshotTemporarilyUnavailable, errOf(s.Snapshot()))
 			}
-			require.Equal(t, 1, strings.Count(lines.String(), remedy), "lines of the logger")
-			require.Contains(t, lines.String(), page.Path)
 			if k == inLog {
 				page.IsBlamed(t, errOf(etcdraft.ReadSnapshot(d, dir, 1)))
 				page.IsBlamed(t, errOf(s.Checkpoint("copy")))
@@ -95,6 +93,9 @@ func TestSnapshotInABadPageIsLoudUntilARemedy(t *testing.T) {
 			}
 			require.NoError(t, obey(s, d, page.Path, copied))
 			require.Equal(t, "<state>", string(must(s.Snapshot()).Data))
+			require.NoError(t, s.Close()) // until then, the log may write lines
+			require.Equal(t, 1, strings.Count(lines.String(), remedy), "lines of the logger")
+			require.Contains(t, lines.String(), page.Path)
 		})
 	}
 }
