@@ -45,6 +45,6 @@ func TestAdviceForALogOfAServerIsItsOwnVerify(t *testing.T) {
 func TestDropNamesTheOpenLogsOfAServerAndMakesItsJournal(t *testing.T) {
 	leftOpen(t)
 	require.NoError(t, os.RemoveAll("data/journal"))
-	require.Contains(t, walctl(vfs.OS(), "", "drop", "data").errors, partitionDir+" was not closed")
+	require.Contains(t, walctl(vfs.OS(), "", "drop", "data").errors, filepath.FromSlash(partitionDir)+" was not closed")
 	require.NoError(t, must(journal.Open("data", &journal.Options{MustExist: true})).Close())
 }
