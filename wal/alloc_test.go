@@ -59,6 +59,7 @@ func TestNothingIsAllocatedOnTheDisk(t *testing.T) {
 		for range scale.Pick(t, 100, 2000, 2000, 2000) { // as warm does, but each append may wait for the disk
 			l.append("0123456789abcdef0123456789abcdef")
 		}
+		l.makeNow() // or the allocations for the next segment would count as those of the appends
 		data := make([]byte, c.size)
 		allocs := testing.AllocsPerRun(100, func() {
 			if _, err := appendAndWait(l.Log, data); err != nil {
