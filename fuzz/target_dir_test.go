@@ -269,6 +269,17 @@ func examine(t *testing.T, mem *memfs.Mem, mode wal.RecoveryMode, odd bool) *exa
 // sound reports whether verification finds nothing for which Open refuses the log.
 func (e *examined) sound() bool { return e.err == nil && e.plan.Refusal() == nil }
 
+// believesForgedFront reports whether a sound log has a FRONT that no writer makes. A log id of zero stands
+// for an unknown one, so only a read refuses the segments. A segment that is trimmed before its end
+// loses the proof of each recovery.
+func (e *examined) believesForgedFront() bool {
+	front, last := e.plan.Front, e.plan.Last
+	if last == nil {
+		return false
+	}
+	return front.Log == segment.LogID{} || front.Trimmed == last.ID && front.Length < last.End
+}
+
 // whole reports whether all of it verifies.
 func (e *examined) whole() bool { return e.sound() && len(e.plan.Report.Corruptions) == 0 }
 
@@ -320,7 +331,7 @@ func openDir(t *testing.T, d *dirImage, how byte) {
 		readForgedCodec(t, d, o.Recovery)
 		return
 	}
-	if d.forged && !e.sound() {
+	if d.forged && (!e.sound() || e.believesForgedFront()) {
 		e.readForged(t, o, how&4 != 0)
 		return
 	}
@@ -353,11 +364,21 @@ func openDir(t *testing.T, d *dirImage, how byte) {
 		full.SetLimit(full.Used())
 		noSpace(t, full, o, s)
 	}
+	if hasSegmentWithoutOpening(l) {
+		require.True(t, d.forged)
+		return
+	}
 	goesOn(t, left, l, s, how>>5)
 }
 
-// readForged reads a log that has forged checksums, and in which verification finds damage. A forged
-// length may end a segment at different records for scans and for point reads, so they are not compared.
+// hasSegmentWithoutOpening reports whether Open has cut off an opening group, and kept its segment. Then all
+// checksums of that opening hold, except for the group's.
+func hasSegmentWithoutOpening(l *wal.Log) bool {
+	return slices.ContainsFunc(l.Segments(), func(s wal.SegmentInfo) bool { return s.Size == segment.HeaderSize })
+}
+
+// readForged reads a log that has forged checksums, and is not valid. A forged length may end a
+// segment at different records for scans and for point reads, so they are not compared.
 // A read-only log may notice that, and call the record that it has read dropped.
 func (e *examined) readForged(t *testing.T, o wal.Options, measured bool) {
 	t.Helper()
@@ -566,7 +587,7 @@ func recoverDamaged(t *testing.T, d *dirImage, how byte) {
 		e.refused(t, err, left)
 		return
 	}
-	if forged && !e.sound() { // see readForged
+	if forged && (!e.sound() || e.believesForgedFront()) { // see readForged
 		scanAll(t, l)
 		return
 	}
@@ -581,7 +602,7 @@ func recoverDamaged(t *testing.T, d *dirImage, how byte) {
 	} else if e.plan.NextID > segment.MaxID-8 { // FRONT knows of an id after which few are left
 		return
 	}
-	if e.err == nil && e.plan.Last != nil && e.plan.Last.End == segment.HeaderSize { // all checksums of its opening hold, except for the group's
+	if hasSegmentWithoutOpening(l) {
 		require.True(t, forged)
 		return
 	}
