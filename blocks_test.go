@@ -14,10 +14,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/manual"
+	"github.com/tidemark/tidemark/internal/testkit/manual"
 )
 
-// The comment of package internal/manual has the rules.
+// The comment of package internal/testkit/manual has the rules.
 func TestEachBlockIsTestedOrSaysWhyNot(t *testing.T) {
 	for _, block := range untestedBlocks(t, os.DirFS(".")) {
 		t.Error(block)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/manual"
+	"github.com/tidemark/tidemark/internal/testkit/manual"
 )
 
 var (

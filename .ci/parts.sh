@@ -25,7 +25,7 @@ describe() {
 	uses[$1]=${5:-}
 }
 
-readonly log='go.mod go.sum wal segment index recovery internal :!internal/arch :!internal/compat :!internal/testreport'
+readonly log='go.mod go.sum wal segment index recovery internal :!internal/arch :!internal/compat :!internal/testkit/testreport'
 readonly root="$log cmd examples fuzz bench :!fuzz/mutants :!fuzz/model :!bench/engines :!bench/peers"
 readonly below_service="$log adapter/etcdraft adapter/prometheus adapter/s3"
 readonly deployment='.goreleaser.yaml .ci/notices service/deploy :!service/deploy/chart :!service/deploy/*_test.go service/cmd/tidemark/banner.go service/cmd/tidemark/serve.go service/cmd/tidemark/systemd.go service/internal/hangup'

@@ -3,7 +3,7 @@ package fuzz
 import (
 	"testing"
 
-	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/internal/testkit/scale"
 )
 
 // readyScripts pass the segment of KeepReady from run to run, with each of the settings.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/tidemark/tidemark/fuzz/damage"
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
-	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/tidemark/tidemark/internal/unhash"
+	"github.com/tidemark/tidemark/segment/internal/unhash"
 )
 
 // This file finds a single flipped bit. A header has few bits, so FindFlip tries each of them. For the

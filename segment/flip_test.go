@@ -11,9 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/scale"
-	"github.com/tidemark/tidemark/internal/unhash"
+	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
+	"github.com/tidemark/tidemark/segment/internal/unhash"
 )
 
 // toggle flips a bit of b.

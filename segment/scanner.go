@@ -5,7 +5,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/tidemark/tidemark/internal/readahead"
+	"github.com/tidemark/tidemark/segment/internal/readahead"
 )
 
 // Step says what [Scanner.Next] has found.

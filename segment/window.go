@@ -4,8 +4,8 @@ import (
 	"io"
 	"slices"
 
-	"github.com/tidemark/tidemark/internal/readahead"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment/internal/readahead"
 )
 
 // This file reads the bytes that a Scanner verifies.

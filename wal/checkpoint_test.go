@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/view"
+	"github.com/tidemark/tidemark/internal/testkit/view"
 	"github.com/tidemark/tidemark/recovery"
 )
 

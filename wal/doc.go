@@ -236,7 +236,7 @@
 //	errors.go    the errors that callers test
 //	append.go    Append, AppendAsync, Pending, Sync, Rotate
 //	batch.go     Batch
-//	codec.go     Codec; internal/codec at the root of the module does the work
+//	codec.go     Codec; internal/format/codec at the root of the module does the work
 //	truncate.go  TruncateFront, Reclaim, TruncateBack, Reset, Hold
 //	holds.go     tells other processes which holds keep old records
 //	open.go      Open; recovered.go logs what Open recovered

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/need"
-	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/internal/testkit/need"
+	"github.com/tidemark/tidemark/internal/testkit/scale"
 )
 
 // TestSpaceOfATruncationIsThereAtOnce fills a small ext4 of its own, and appends right after

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/rounds"
+	"github.com/tidemark/tidemark/internal/testkit/rounds"
 )
 
 var (

@@ -13,9 +13,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/archivefile"
-	"github.com/tidemark/tidemark/internal/codec"
-	"github.com/tidemark/tidemark/internal/kind"
+	"github.com/tidemark/tidemark/internal/format/archivefile"
+	"github.com/tidemark/tidemark/internal/format/codec"
+	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"

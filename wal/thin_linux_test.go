@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/thindisk"
+	"github.com/tidemark/tidemark/internal/testkit/thindisk"
 	"github.com/tidemark/tidemark/wal"
 )
 

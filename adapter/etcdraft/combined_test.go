@@ -14,7 +14,7 @@ import (
 	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/fuzz/combined"
 	"github.com/tidemark/tidemark/fuzz/oracle"
-	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/wal"
 )
 

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
-	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
 )

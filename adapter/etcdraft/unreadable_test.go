@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
-	"github.com/tidemark/tidemark/internal/badpage"
+	"github.com/tidemark/tidemark/internal/testkit/badpage"
 	"github.com/tidemark/tidemark/wal/files"
 	"github.com/tidemark/tidemark/wal/waltest"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/badpage"
+	"github.com/tidemark/tidemark/internal/testkit/badpage"
 )
 
 // Raft would take ErrLogNotFound for a compacted entry, and a missing vote for none.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/sample"
+	"github.com/tidemark/tidemark/internal/testkit/sample"
 )
 
 // Each sample has a plain store, and one with zstd and a key. Both have each kind of record, and a snapshot with several runs.

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/adapter/pebblewal"
-	"github.com/tidemark/tidemark/internal/badpage"
+	"github.com/tidemark/tidemark/internal/testkit/badpage"
 	"github.com/tidemark/tidemark/wal"
 )
 

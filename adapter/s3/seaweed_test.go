@@ -23,7 +23,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	s3store "github.com/tidemark/tidemark/adapter/s3"
-	"github.com/tidemark/tidemark/internal/need"
+	"github.com/tidemark/tidemark/internal/testkit/need"
 	"github.com/tidemark/tidemark/wal/archive"
 )
 

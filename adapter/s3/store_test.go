@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	s3store "github.com/tidemark/tidemark/adapter/s3"
-	"github.com/tidemark/tidemark/internal/storetest"
+	"github.com/tidemark/tidemark/internal/testkit/storetest"
 	"github.com/tidemark/tidemark/wal/archive"
 )
 

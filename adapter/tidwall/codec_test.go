@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/codectest"
+	"github.com/tidemark/tidemark/internal/testkit/codectest"
 	tidemark "github.com/tidemark/tidemark/wal"
 )
 

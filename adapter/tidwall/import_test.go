@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	original "github.com/tidwall/wal"
 
-	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/wal/files"
 	"github.com/tidemark/tidemark/wal/waltest"
 )

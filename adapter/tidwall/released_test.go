@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/sample"
+	"github.com/tidemark/tidemark/internal/testkit/sample"
 )
 
 // Each sample has the entries 15 to 60, after a truncation at each end. Its writer has closed the

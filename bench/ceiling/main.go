@@ -20,7 +20,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/rounds"
+	"github.com/tidemark/tidemark/internal/testkit/rounds"
 )
 
 // plan says what to measure.

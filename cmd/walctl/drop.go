@@ -8,8 +8,8 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/edit"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/human"
-	"github.com/tidemark/tidemark/internal/kind"
 	"github.com/tidemark/tidemark/wal/journal"
 )
 

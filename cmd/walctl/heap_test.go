@@ -4,7 +4,7 @@ import (
 	"flag"
 	"testing"
 
-	"github.com/tidemark/tidemark/internal/testheap"
+	"github.com/tidemark/tidemark/internal/testkit/testheap"
 )
 
 func TestMain(m *testing.M) {

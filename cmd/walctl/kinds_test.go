@@ -5,10 +5,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/kind"
-	"github.com/tidemark/tidemark/internal/machinefmt"
-	"github.com/tidemark/tidemark/internal/queuefmt"
-	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/format/machinefmt"
+	"github.com/tidemark/tidemark/internal/format/queuefmt"
+	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 )

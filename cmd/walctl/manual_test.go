@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/manual"
-	"github.com/tidemark/tidemark/internal/need"
+	"github.com/tidemark/tidemark/internal/testkit/manual"
+	"github.com/tidemark/tidemark/internal/testkit/need"
 )
 
 func TestTranscripts(t *testing.T) {

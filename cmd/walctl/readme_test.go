@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/manual"
-	"github.com/tidemark/tidemark/internal/need"
+	"github.com/tidemark/tidemark/internal/testkit/manual"
+	"github.com/tidemark/tidemark/internal/testkit/need"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )

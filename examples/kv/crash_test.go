@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/need"
+	"github.com/tidemark/tidemark/internal/testkit/need"
 )
 
 func numberedLines(n int) []string {

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/internal/testkit/scale"
 )
 
 var scripts = flag.Int("scripts", 0, "random scripts beside the model; 0: as -scale says")

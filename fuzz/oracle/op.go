@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tidemark/tidemark/internal/view"
+	"github.com/tidemark/tidemark/internal/testkit/view"
 	"github.com/tidemark/tidemark/wal"
 )
 

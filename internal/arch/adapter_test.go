@@ -17,7 +17,7 @@ import (
 // internal packages too.
 const (
 	adaptersImport     = "wal wal/archive wal/files wal/queue wal/streams recovery adapter/compress"
-	adapterTestsImport = adaptersImport + " fuzz/combined fuzz/oracle wal/waltest internal/badpage internal/codectest internal/scale internal/child internal/need internal/sample internal/storetest"
+	adapterTestsImport = adaptersImport + " fuzz/combined fuzz/oracle wal/waltest internal/testkit/badpage internal/testkit/codectest internal/testkit/scale internal/testkit/child internal/testkit/need internal/testkit/sample internal/testkit/storetest"
 )
 
 func TestAdaptersUseOnlyThePublicAPI(t *testing.T) {

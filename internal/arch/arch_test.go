@@ -13,7 +13,7 @@ import (
 const module = "github.com/tidemark/tidemark"
 
 // core lists the packages that every test file may import, and package fuzz.
-const core = "internal/badpage internal/codec internal/codectest internal/view wal/machine wal/queue internal/queuefmt internal/machinefmt wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/child internal/scale internal/manual internal/need internal/rounds internal/sample internal/sampledisk internal/storetest internal/testheap internal/thindisk wal/archive fuzz/damage fuzz/oracle fuzz/refdecoder"
+const core = "internal/testkit/badpage internal/format/codec internal/testkit/codectest internal/testkit/view wal/machine wal/queue internal/format/queuefmt internal/format/machinefmt wal/journal wal/streams internal/format/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/testkit/child internal/testkit/scale internal/testkit/manual internal/testkit/need internal/testkit/rounds internal/testkit/sample internal/testkit/sampledisk internal/testkit/storetest internal/testkit/testheap internal/testkit/thindisk wal/archive fuzz/damage fuzz/oracle fuzz/refdecoder"
 
 // A row is a package, with the packages that it may import.
 type row struct{ pkg, imports string }
@@ -26,44 +26,44 @@ var diagram = []row{
 		"cmd/walctl/internal/content cmd/walctl/internal/decompress cmd/walctl/internal/edit cmd/walctl/internal/keyring " +
 		"cmd/walctl/internal/logdir cmd/walctl/internal/logmap cmd/walctl/internal/outfile cmd/walctl/internal/picture " +
 		"cmd/walctl/internal/probe cmd/walctl/internal/progress cmd/walctl/internal/repair cmd/walctl/internal/stream " +
-		"cmd/walctl/internal/transfer cmd/walctl/internal/verify cmd/walctl/internal/words internal/codec internal/human " +
-		"internal/kind internal/machinefmt internal/queuefmt internal/streamop internal/vfs recovery segment wal wal/archive " +
+		"cmd/walctl/internal/transfer cmd/walctl/internal/verify cmd/walctl/internal/words internal/format/codec internal/human " +
+		"internal/format/kind internal/format/machinefmt internal/format/queuefmt internal/format/streamop internal/vfs recovery segment wal wal/archive " +
 		"wal/journal wal/queue"},
 	{"cmd/walctl/internal/archiving", "cmd/walctl/internal/bucket cmd/walctl/internal/content cmd/walctl/internal/keyring " +
-		"cmd/walctl/internal/logdir cmd/walctl/internal/outfile cmd/walctl/internal/progress internal/human internal/kind " +
+		"cmd/walctl/internal/logdir cmd/walctl/internal/outfile cmd/walctl/internal/progress internal/human internal/format/kind " +
 		"internal/vfs recovery segment wal wal/archive"},
 	{"cmd/walctl/internal/edit", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
-		"internal/human internal/kind internal/owner recovery segment wal wal/queue"},
+		"internal/human internal/format/kind internal/owner recovery segment wal wal/queue"},
 	{"cmd/walctl/internal/compare", "cmd/walctl/internal/logdir segment"},
 	{"cmd/walctl/internal/logmap", "cmd/walctl/internal/census cmd/walctl/internal/content cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/picture cmd/walctl/internal/progress cmd/walctl/internal/verify cmd/walctl/internal/words recovery " +
 		"segment"},
 	{"cmd/walctl/internal/census", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
-		"cmd/walctl/internal/picture cmd/walctl/internal/progress internal/raftfile cmd/walctl/internal/words " +
-		"internal/codec internal/vfs recovery segment wal/streams"},
+		"cmd/walctl/internal/picture cmd/walctl/internal/progress internal/format/raftfile cmd/walctl/internal/words " +
+		"internal/format/codec internal/vfs recovery segment wal/streams"},
 	{"cmd/walctl/internal/transfer", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/progress cmd/walctl/internal/repair cmd/walctl/internal/stream cmd/walctl/internal/words " +
-		"internal/archivefile internal/codec internal/kind internal/raftfile internal/streamop internal/vfs recovery segment wal " +
+		"internal/format/archivefile internal/format/codec internal/format/kind internal/format/raftfile internal/format/streamop internal/vfs recovery segment wal " +
 		"wal/streams"},
 	{"cmd/walctl/internal/repair", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
-		"cmd/walctl/internal/verify cmd/walctl/internal/words internal/archivefile internal/kind internal/machinefmt " +
+		"cmd/walctl/internal/verify cmd/walctl/internal/words internal/format/archivefile internal/format/kind internal/format/machinefmt " +
 		"cmd/walctl/internal/draft internal/owner internal/vfs recovery segment wal wal/streams"},
 	{"cmd/walctl/internal/verify", "cmd/walctl/internal/content cmd/walctl/internal/logdir cmd/walctl/internal/progress " +
-		"cmd/walctl/internal/words internal/archivefile internal/human internal/kind internal/machinefmt internal/raftfile " +
-		"cmd/walctl/internal/draft internal/owner internal/queuefmt internal/vfs recovery segment wal wal/streams"},
-	{"cmd/walctl/internal/draft", "internal/raftfile internal/vfs recovery segment"},
+		"cmd/walctl/internal/words internal/format/archivefile internal/human internal/format/kind internal/format/machinefmt internal/format/raftfile " +
+		"cmd/walctl/internal/draft internal/owner internal/format/queuefmt internal/vfs recovery segment wal wal/streams"},
+	{"cmd/walctl/internal/draft", "internal/format/raftfile internal/vfs recovery segment"},
 	{"cmd/walctl/internal/content", "cmd/walctl/internal/keyring cmd/walctl/internal/logdir cmd/walctl/internal/words " +
-		"internal/archivefile internal/codec internal/human internal/kind internal/machinefmt internal/queuefmt internal/raftfile " +
-		"internal/streamop internal/vfs recovery segment wal wal/queue wal/streams"},
-	{"cmd/walctl/internal/keyring", "cmd/walctl/internal/decompress cmd/walctl/internal/logdir internal/codec recovery segment " +
+		"internal/format/archivefile internal/format/codec internal/human internal/format/kind internal/format/machinefmt internal/format/queuefmt internal/format/raftfile " +
+		"internal/format/streamop internal/vfs recovery segment wal wal/queue wal/streams"},
+	{"cmd/walctl/internal/keyring", "cmd/walctl/internal/decompress cmd/walctl/internal/logdir internal/format/codec recovery segment " +
 		"wal"},
 	{"cmd/walctl/internal/progress", "cmd/walctl/internal/logdir cmd/walctl/internal/words internal/vfs"},
-	{"cmd/walctl/internal/logdir", "internal/archivefile internal/vfs recovery segment wal"},
+	{"cmd/walctl/internal/logdir", "internal/format/archivefile internal/vfs recovery segment wal"},
 	{"cmd/walctl/internal/outfile", "internal/vfs"},
 	{"cmd/walctl/internal/words", "recovery segment"},
 	{"cmd/walctl/internal/logtest", "internal/vfs internal/vfs/memfs segment wal"}, // for tests
 	{"cmd/walctl/internal/bucket", "cmd/walctl/internal/program wal/archive"},
-	{"cmd/walctl/internal/decompress", "cmd/walctl/internal/program internal/codec segment"},
+	{"cmd/walctl/internal/decompress", "cmd/walctl/internal/program internal/format/codec segment"},
 	{"cmd/walctl/internal/program", ""},
 	{"cmd/walctl/internal/picture", ""},
 	{"cmd/walctl/internal/stream", "recovery segment internal/human"},
@@ -74,70 +74,80 @@ var diagram = []row{
 	{"examples/kv/internal/engine", "wal wal/machine"},
 	{"examples/kv/internal/progress", ""},
 	{"bench", "bench/load wal internal/vfs"},
-	{"bench/ceiling", "bench/internal/minimal wal internal/rounds"},
-	{"bench/load", "bench/internal/minimal wal wal/archive wal/streams internal/rounds"},
+	{"bench/ceiling", "bench/internal/minimal wal internal/testkit/rounds"},
+	{"bench/load", "bench/internal/minimal wal wal/archive wal/streams internal/testkit/rounds"},
 	{"bench/internal/minimal", "segment internal/vfs"},
 	{"fuzz/soak", "fuzz/kill wal segment internal/vfs"},
 	{"fuzz/histories", "fuzz/kill wal recovery"},
 	{"fuzz/world", "wal"},
 	{"fuzz", core},
 	{"fuzz/combined", core}, // for tests
-	{"fuzz/oracle", "wal recovery segment internal/view internal/vfs internal/vfs/memfs"},
+	{"fuzz/oracle", "wal recovery segment internal/testkit/view internal/vfs internal/vfs/memfs"},
 	{"fuzz/kill", "wal segment internal/vfs"},
-	{"fuzz/mutants", ""},                                               // runs tests of this module, but uses none of its code
-	{"fuzz/damage", "fuzz/refdecoder internal/vfs/memfs internal/vfs"}, // for tests
-	{"fuzz/refdecoder", ""},                                            // must not share mistakes with package segment
-	{"internal/badpage", "segment wal/waltest"},                        // for tests
-	{"internal/sampledisk", "wal/waltest internal/scale"},              // for tests
-	{"internal/thindisk", "internal/need"},                             // for tests
-	{"internal/storetest", "wal/archive"},                              // for tests
-	{"wal/archive", "internal/machinefmt wal wal/streams internal/codec internal/streamop wal/internal/source wal/internal/chain recovery segment internal/archivefile internal/vfs internal/kind"},
-	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/queuefmt internal/owner internal/spin segment internal/vfs"},
-	{"wal/machine", "wal/internal/reserve wal/internal/savewatch wal wal/streams wal/internal/commit wal/internal/source internal/machinefmt internal/owner internal/spin segment internal/vfs"},
-	{"wal/journal", "wal wal/internal/commit wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs internal/archivefile internal/human internal/kind"},
-	{"wal/streams", "internal/machinefmt wal wal/internal/source internal/owner segment internal/codec internal/streamop internal/spin"},
+	{"fuzz/mutants", ""},                                                  // runs tests of this module, but uses none of its code
+	{"fuzz/damage", "fuzz/refdecoder internal/vfs/memfs internal/vfs"},    // for tests
+	{"fuzz/refdecoder", ""},                                               // must not share mistakes with package segment
+	{"internal/testkit/badpage", "segment wal/waltest"},                   // for tests
+	{"internal/testkit/sampledisk", "wal/waltest internal/testkit/scale"}, // for tests
+	{"internal/testkit/thindisk", "internal/testkit/need"},                // for tests
+	{"internal/testkit/storetest", "wal/archive"},                         // for tests
+	{"wal/archive", "internal/format/machinefmt wal wal/streams internal/format/codec internal/format/streamop wal/internal/source wal/internal/chain recovery segment internal/format/archivefile internal/vfs internal/format/kind"},
+	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/format/queuefmt internal/owner internal/spin segment internal/vfs"},
+	{"wal/machine", "wal/internal/reserve wal/internal/savewatch wal wal/streams wal/internal/commit wal/internal/source internal/format/machinefmt internal/owner internal/spin segment internal/vfs"},
+	{"wal/journal", "wal wal/internal/commit wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs internal/format/archivefile internal/human internal/format/kind"},
+	{"wal/streams", "internal/format/machinefmt wal wal/internal/source internal/owner segment internal/format/codec internal/format/streamop internal/spin"},
 	{"wal/waltest", "wal wal/files wal/internal/savewatch internal/vfs/memfs internal/vfs"},
 	{"wal/internal/savewatch", "wal internal/vfs"},
 	{"wal/files", "internal/vfs"},
-	{"wal", "wal/internal/source wal/internal/redo internal/owner wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain internal/archivefile internal/codec recovery segment internal/vfs/memfs internal/vfs internal/kind"},
+	{"wal", "wal/internal/source wal/internal/redo internal/owner wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain internal/format/archivefile internal/format/codec recovery segment internal/vfs/memfs internal/vfs internal/format/kind"},
 	{"wal/internal/reserve", "wal/internal/source wal/internal/commit segment internal/vfs"},
-	{"wal/internal/source", "wal/internal/viewer wal/internal/commit wal/internal/chain internal/codec recovery segment internal/vfs"},
-	{"wal/internal/redo", "wal/internal/chain internal/codec recovery segment internal/vfs internal/kind"},
-	{"wal/internal/backup", "internal/codec segment internal/vfs internal/kind"},
-	{"wal/internal/commit", "wal/internal/tail wal/internal/supply wal/internal/chain internal/codec segment internal/spin"},
-	{"wal/internal/tail", "wal/internal/supply wal/internal/chain internal/codec recovery segment internal/vfs"},
+	{"wal/internal/source", "wal/internal/viewer wal/internal/commit wal/internal/chain internal/format/codec recovery segment internal/vfs"},
+	{"wal/internal/redo", "wal/internal/chain internal/format/codec recovery segment internal/vfs internal/format/kind"},
+	{"wal/internal/backup", "internal/format/codec segment internal/vfs internal/format/kind"},
+	{"wal/internal/commit", "wal/internal/tail wal/internal/supply wal/internal/chain internal/format/codec segment internal/spin"},
+	{"wal/internal/tail", "wal/internal/supply wal/internal/chain internal/format/codec recovery segment internal/vfs"},
 	{"wal/internal/supply", "segment internal/vfs"},
-	{"wal/internal/viewer", "wal/internal/chain internal/codec recovery segment internal/vfs"},
-	{"wal/internal/chain", "internal/codec recovery segment internal/vfs"},
-	{"internal/codectest", "internal/codec segment"}, // for tests
-	{"internal/kind", "internal/codec internal/machinefmt internal/owner internal/queuefmt internal/raftfile internal/streamop recovery segment internal/vfs"},
-	{"internal/codec", "recovery segment internal/human"},
+	{"wal/internal/viewer", "wal/internal/chain internal/format/codec recovery segment internal/vfs"},
+	{"wal/internal/chain", "internal/format/codec recovery segment internal/vfs"},
+	{"internal/testkit/codectest", "internal/format/codec segment"}, // for tests
+	{"internal/format/kind", "internal/format/codec internal/format/machinefmt internal/owner internal/format/queuefmt internal/format/raftfile internal/format/streamop recovery segment internal/vfs"},
+	{"internal/format/codec", "recovery segment internal/human"},
 	{"recovery", "segment internal/vfs"},
-	{"internal/machinefmt", "segment"},
-	{"internal/queuefmt", "segment"},
-	{"internal/raftfile", "segment"},
-	{"internal/streamop", "segment"},
+	{"internal/format/machinefmt", "segment"},
+	{"internal/format/queuefmt", "segment"},
+	{"internal/format/raftfile", "segment"},
+	{"internal/format/streamop", "segment"},
 	{"internal/owner", ""},
-	{"internal/view", "segment"}, // for tests
-	{"segment", "index internal/readahead internal/unhash internal/vfs"},
-	{"internal/readahead", "internal/spin"},
+	{"internal/testkit/view", "segment"}, // for tests
+	{"segment", "index segment/internal/readahead segment/internal/unhash internal/vfs"},
+	{"segment/internal/readahead", "internal/spin"},
 	{"index", ""},
-	{"internal/archivefile", "internal/vfs"},
-	{"internal/rounds", ""},
+	{"internal/format/archivefile", "internal/vfs"},
+	{"internal/testkit/rounds", ""},
 	{"internal/spin", ""},
-	{"internal/unhash", ""},
+	{"segment/internal/unhash", ""},
 	{"internal/human", ""},
 	{"internal/vfs/vfstest", "internal/vfs"},
 	{"internal/vfs/memfs", "internal/vfs"},
 	{"internal/vfs", ""},
-	{"internal/child", ""},  // for tests
-	{"internal/manual", ""}, // for tests
-	{"internal/need", ""},   // for tests
-	{"internal/sample", ""}, // for tests
-	{"internal/scale", ""},
-	{"internal/testheap", ""}, // for tests
-	{"internal/testreport", ""},
+	{"internal/testkit/child", ""},  // for tests
+	{"internal/testkit/manual", ""}, // for tests
+	{"internal/testkit/need", ""},   // for tests
+	{"internal/testkit/sample", ""}, // for tests
+	{"internal/testkit/scale", ""},
+	{"internal/testkit/testheap", ""}, // for tests
+	{"internal/testkit/testreport", ""},
 	{"internal/arch", ""},
+
+	// These are empty. Released modules import their paths.
+	{"internal/child", ""},
+	{"internal/codectest", ""},
+	{"internal/manual", ""},
+	{"internal/need", ""},
+	{"internal/sample", ""},
+	{"internal/scale", ""},
+	{"internal/storetest", ""},
+	{"internal/testheap", ""},
 }
 
 // restricted lists imports from outside this module, each with the packages that may use it. A row
@@ -148,21 +158,21 @@ var diagram = []row{
 //
 // An entry is a package, a package with all packages below it (x/...), or a pattern of file names.
 var restricted = map[string]string{
-	"os":              "internal/vfs/... internal/codec/key.go internal/child internal/human internal/manual internal/need internal/sample internal/sampledisk internal/scale internal/thindisk wal/files wal/archive fuzz/combined fuzz/kill fuzz/mutants " + programs,
-	"sync":            "wal/... internal/codec internal/codectest internal/spin internal/storetest internal/vfs/... fuzz/... " + programs,
-	"sync/atomic":     "wal/... internal/codec internal/vfs/... fuzz/... index " + programs,
+	"os":              "internal/vfs/... internal/format/codec/key.go internal/testkit/child internal/human internal/testkit/manual internal/testkit/need internal/testkit/sample internal/testkit/sampledisk internal/testkit/scale internal/testkit/thindisk wal/files wal/archive fuzz/combined fuzz/kill fuzz/mutants " + programs,
+	"sync":            "wal/... internal/format/codec internal/testkit/codectest internal/spin internal/testkit/storetest internal/vfs/... fuzz/... " + programs,
+	"sync/atomic":     "wal/... internal/format/codec internal/vfs/... fuzz/... index " + programs,
 	"reflect":         "wal/machine/options.go fuzz/... " + programs,
 	"unsafe":          "fuzz/... internal/vfs/*_windows.go internal/vfs/aligned.go internal/vfs/links_linux.go " + programs,
 	"C":               "",
-	"encoding/binary": "examples/... bench/internal/minimal segment index internal/queuefmt internal/machinefmt internal/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/streamop internal/human internal/unhash internal/vfs/... wal/internal/supply/supply.go internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder",
+	"encoding/binary": "examples/... bench/internal/minimal segment index internal/format/queuefmt internal/format/machinefmt internal/format/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/format/streamop internal/human segment/internal/unhash internal/vfs/... wal/internal/supply/supply.go internal/format/raftfile cmd/walctl/internal/stream fuzz/refdecoder",
 
-	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/queuefmt internal/unhash internal/view",
+	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/format/queuefmt segment/internal/unhash internal/testkit/view",
 	"golang.org/x/sys":             "internal/vfs fuzz/kill/history_linux_test.go",
 	testify:                        "",
 }
 
 // programs are commands. They are not part of the log.
-const programs = "cmd/... examples/... bench/... fuzz/soak fuzz/histories fuzz/world internal/testreport"
+const programs = "cmd/... examples/... bench/... fuzz/soak fuzz/histories fuzz/world internal/testkit/testreport"
 
 // testify may be imported by test files only.
 const testify = "github.com/stretchr/testify"

@@ -3,7 +3,7 @@ package arch
 import (
 	"testing"
 
-	"github.com/tidemark/tidemark/internal/testheap"
+	"github.com/tidemark/tidemark/internal/testkit/testheap"
 )
 
 func TestMain(m *testing.M) {

@@ -23,7 +23,7 @@ var serviceDiagram = []row{
 	{"faults", "client engine internal/check internal/servertest/daemon " + messages},
 	{"examples/grpc", messages},
 	{"examples/orders", "client " + messages},
-	{"internal/servertest", "cluster server engine auth internal/ports internal/sockets /internal/testheap " + messages},
+	{"internal/servertest", "cluster server engine auth internal/ports internal/sockets /internal/testkit/testheap " + messages},
 	{"internal/apache", "internal/servertest/daemon internal/ports"}, // for tests
 	{"internal/servertest/daemon", ""},
 	{"internal/operator", "client cluster engine internal/sockets internal/sockets/memnet " + messages}, // for tests

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/need"
+	"github.com/tidemark/tidemark/internal/testkit/need"
 )
 
 // TestFilesThatRootMakesBelongToTheOwnerOfTheDirectory has a log of another user, which root repairs.

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/rounds"
+	"github.com/tidemark/tidemark/internal/testkit/rounds"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/service/bench/internal/peer"
 )

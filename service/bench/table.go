@@ -5,7 +5,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/tidemark/tidemark/internal/rounds"
+	"github.com/tidemark/tidemark/internal/testkit/rounds"
 )
 
 // row is one comparison. Its first line is compared with each of the others.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/sample"
-	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/internal/testkit/sample"
+	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/entry"

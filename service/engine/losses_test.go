@@ -13,9 +13,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/badpage"
 	"github.com/tidemark/tidemark/internal/human"
-	"github.com/tidemark/tidemark/internal/need"
+	"github.com/tidemark/tidemark/internal/testkit/badpage"
+	"github.com/tidemark/tidemark/internal/testkit/need"
 	"github.com/tidemark/tidemark/service/engine/internal/inspect"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"

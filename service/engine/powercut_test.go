@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/wal/journal"
 	"github.com/tidemark/tidemark/wal/waltest"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/testheap"
+	"github.com/tidemark/tidemark/internal/testkit/testheap"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/single"
 	"github.com/tidemark/tidemark/service/entry"

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/tidemark/tidemark/internal/storetest"
+	"github.com/tidemark/tidemark/internal/testkit/storetest"
 	"github.com/tidemark/tidemark/wal/archive"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tidemark/tidemark/internal/archivefile"
+	"github.com/tidemark/tidemark/internal/format/archivefile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"

@@ -7,7 +7,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/kind"
+	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/wal"
 )
 

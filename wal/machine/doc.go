@@ -36,5 +36,5 @@
 //	nameless.go  a stream that has lost its name
 //	watch.go     the hooks of package waltest
 //
-// Package internal/machinefmt documents the format.
+// Package internal/format/machinefmt documents the format.
 package machine

@@ -1,7 +1,7 @@
 package machine
 
 import (
-	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/internal/format/machinefmt"
 	"github.com/tidemark/tidemark/wal"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/internal/format/machinefmt"
 	"github.com/tidemark/tidemark/wal"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/testheap"
+	"github.com/tidemark/tidemark/internal/testkit/testheap"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/machine"
 	"github.com/tidemark/tidemark/wal/streams"

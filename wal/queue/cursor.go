@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/queuefmt"
+	"github.com/tidemark/tidemark/internal/format/queuefmt"
 )
 
 // cursor says which items one consumer needs: the pending ones, and all from next on. It lists what is open and not what is

@@ -31,5 +31,5 @@
 //	items.go       reads and finds items
 //	stats.go       Stats, Inspect
 //
-// Package internal/queuefmt has the format.
+// Package internal/format/queuefmt has the format.
 package queue

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/format/queuefmt"
 	"github.com/tidemark/tidemark/internal/owner"
-	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/wal"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/scale"
-	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/internal/format/streamop"
+	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"

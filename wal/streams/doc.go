@@ -95,6 +95,6 @@
 //	view.go     a read-only set follows the writer
 //	stats.go    Stats, Usage
 //
-// Package internal/streamop documents the format. Beside the tests here, FuzzStreamOps feeds the set
+// Package internal/format/streamop documents the format. Beside the tests here, FuzzStreamOps feeds the set
 // arbitrary records, and "go run ./fuzz/mutants streams" checks that a broken rule fails a test.
 package streams

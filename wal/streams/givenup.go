@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/internal/format/streamop"
 )
 
 // This file tracks the live records that the set has given up, since they were damaged. To its log that

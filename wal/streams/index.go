@@ -4,7 +4,7 @@ import (
 	"context"
 	"iter"
 
-	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/internal/format/streamop"
 )
 
 // This file writes the index: a describe and places for each stream. Replay then needs no op from

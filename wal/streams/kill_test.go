@@ -12,9 +12,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/child"
-	"github.com/tidemark/tidemark/internal/scale"
-	"github.com/tidemark/tidemark/internal/testheap"
+	"github.com/tidemark/tidemark/internal/testkit/child"
+	"github.com/tidemark/tidemark/internal/testkit/scale"
+	"github.com/tidemark/tidemark/internal/testkit/testheap"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 )

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/wal"
 )
 

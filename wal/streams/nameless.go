@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/internal/format/streamop"
 )
 
 // Nameless returns the streams that have lost their names to Options.AcceptLoss, oldest first. Each is called

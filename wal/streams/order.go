@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/wal"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/internal/format/streamop"
 )
 
 type place = streamop.Place

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/internal/spin"
-	"github.com/tidemark/tidemark/internal/streamop"
 )
 
 // journal has the ops that no recap repeats yet, in the form of a recap. The table has applied the

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/sample"
-	"github.com/tidemark/tidemark/internal/sampledisk"
+	"github.com/tidemark/tidemark/internal/testkit/sample"
+	"github.com/tidemark/tidemark/internal/testkit/sampledisk"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 	"github.com/tidemark/tidemark/wal/waltest"

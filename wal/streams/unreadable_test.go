@@ -14,8 +14,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/badpage"
-	"github.com/tidemark/tidemark/internal/codectest"
+	"github.com/tidemark/tidemark/internal/testkit/badpage"
+	"github.com/tidemark/tidemark/internal/testkit/codectest"
 	"github.com/tidemark/tidemark/wal"
 )
 

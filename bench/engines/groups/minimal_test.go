@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
-	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/internal/format/streamop"
 )
 
 func TestMinimalStoresTheSameAsEtcdraft(t *testing.T) {

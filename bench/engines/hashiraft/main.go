@@ -18,7 +18,7 @@ import (
 
 	"github.com/tidemark/tidemark/adapter/hashiraft"
 	"github.com/tidemark/tidemark/bench/engines/internal/compare"
-	"github.com/tidemark/tidemark/internal/rounds"
+	"github.com/tidemark/tidemark/internal/testkit/rounds"
 	"github.com/tidemark/tidemark/wal/streams"
 )
 

@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/rounds"
+	"github.com/tidemark/tidemark/internal/testkit/rounds"
 	"github.com/tidemark/tidemark/wal/files"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/rounds"
+	"github.com/tidemark/tidemark/internal/testkit/rounds"
 	"github.com/tidemark/tidemark/wal/machine"
 )
 

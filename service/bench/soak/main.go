@@ -38,7 +38,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark/tidemark/bench/load"
-	"github.com/tidemark/tidemark/internal/rounds"
+	"github.com/tidemark/tidemark/internal/testkit/rounds"
 	"github.com/tidemark/tidemark/service/bench/internal/peer"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/manual"
+	"github.com/tidemark/tidemark/internal/testkit/manual"
 )
 
 func TestCommandsAndFlagsOfTheManualExist(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/sample"
+	"github.com/tidemark/tidemark/internal/testkit/sample"
 )
 
 // The sample has a plain and an encrypted backup of two runs each, with a compaction and a trim between

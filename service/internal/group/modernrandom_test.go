@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/service/internal/group/assign"
 	"github.com/tidemark/tidemark/service/internal/group/modern"
 	"github.com/tidemark/tidemark/service/internal/group/payload"

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/tidemark/tidemark/internal/need"
+	"github.com/tidemark/tidemark/internal/testkit/need"
 )
 
 var oldValues, newValues = strings.Fields("old0 old1 old2"), strings.Fields("new0 new1 new2 new3 new4")

@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"strconv"
 
-	"github.com/tidemark/tidemark/internal/testheap"
+	"github.com/tidemark/tidemark/internal/testkit/testheap"
 )
 
 // Tune prepares a test binary for many small servers. Call it in TestMain, before the flags are parsed.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/segment"
 )
 

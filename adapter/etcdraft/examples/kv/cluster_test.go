@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/tidemark/tidemark/internal/child"
+	"github.com/tidemark/tidemark/internal/testkit/child"
 )
 
 func TestMain(m *testing.M) {

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/bench/load"
-	"github.com/tidemark/tidemark/internal/rounds"
+	"github.com/tidemark/tidemark/internal/testkit/rounds"
 	"github.com/tidemark/tidemark/wal/files"
 )
 

@@ -25,7 +25,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/bench/load"
-	"github.com/tidemark/tidemark/internal/rounds"
+	"github.com/tidemark/tidemark/internal/testkit/rounds"
 	"github.com/tidemark/tidemark/wal/files"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/storetest"
+	"github.com/tidemark/tidemark/internal/testkit/storetest"
 	"github.com/tidemark/tidemark/wal/archive"
 )
 

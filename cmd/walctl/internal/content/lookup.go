@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
-	"github.com/tidemark/tidemark/internal/queuefmt"
-	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/internal/format/queuefmt"
+	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )

@@ -3,7 +3,7 @@ package content
 import (
 	"errors"
 
-	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/internal/format/machinefmt"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/streams"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tidemark/tidemark/internal/raftfile"
-	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/internal/format/raftfile"
+	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal/streams"
 )

@@ -15,7 +15,7 @@ import (
 	"sync"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/program"
-	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/segment"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logtest"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stream"
-	"github.com/tidemark/tidemark/internal/kind"
+	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/segment"
 )
 

@@ -7,7 +7,7 @@ import (
 	"errors"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
-	"github.com/tidemark/tidemark/internal/kind"
+	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )

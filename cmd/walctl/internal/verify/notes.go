@@ -10,10 +10,10 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/draft"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/internal/archivefile"
+	"github.com/tidemark/tidemark/internal/format/archivefile"
+	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/format/raftfile"
 	"github.com/tidemark/tidemark/internal/human"
-	"github.com/tidemark/tidemark/internal/kind"
-	"github.com/tidemark/tidemark/internal/raftfile"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )

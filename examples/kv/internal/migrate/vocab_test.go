@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/examples/kv/internal/engine"
-	"github.com/tidemark/tidemark/internal/sample"
-	"github.com/tidemark/tidemark/internal/sampledisk"
+	"github.com/tidemark/tidemark/internal/testkit/sample"
+	"github.com/tidemark/tidemark/internal/testkit/sampledisk"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 	"github.com/tidemark/tidemark/wal/machine"

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/segment"
 )
 

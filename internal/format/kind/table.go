@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/internal/format/machinefmt"
+	"github.com/tidemark/tidemark/internal/format/queuefmt"
+	"github.com/tidemark/tidemark/internal/format/raftfile"
+	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/internal/owner"
-	"github.com/tidemark/tidemark/internal/queuefmt"
-	"github.com/tidemark/tidemark/internal/raftfile"
-	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/segment"
 )
 
