@@ -27,12 +27,14 @@ var lanes = map[string]map[string]guard{
 	},
 	"TestAdapters": {
 		"api":      sameAPI("adapter"),
+		"imports":  importsExist("adapter"),
 		"commands": sameOffer("adapter", commands),
 		"script":   sameBehaviour("adapter"),
 		"metrics":  sameOffer("adapter", collectorMetrics),
 	},
 	"TestService": {
 		"api":      sameAPI("service"),
+		"imports":  importsExist("service"),
 		"commands": sameOffer("service", commands),
 		"config":   sameOffer("service", configKeys),
 		"script":   sameBehaviour("service"),
