@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/tidemark/tidemark/internal/format/archivefile"
 	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -51,7 +51,7 @@ func (d *door) admit(plan *recovery.Plan) error {
 // isRestored reports whether the log is in an earlier state than it once was, and no program has accepted that.
 func isRestored(plan *recovery.Plan) bool {
 	strays := plan.Report.Strays
-	return plan.Front.Ended && slices.Contains(strays, archivefile.Restored) || slices.Contains(strays, archivefile.GivingUp)
+	return plan.Front.Ended && slices.Contains(strays, restoremark.Restored) || slices.Contains(strays, restoremark.GivingUp)
 }
 
 // mayBecome reports whether a log without a meta of kind k is empty, or has lost all such metas.
@@ -113,8 +113,8 @@ func (d *door) removeStaleMarks(plan *recovery.Plan) {
 	if plan.JournalMark != "" && plan.JournalMark != redo.SelfMark && !d.journaled {
 		_ = d.fs.Remove(filepath.Join(d.dir, plan.JournalMark))
 	}
-	if d.owns&owner.Tool == 0 && slices.Contains(plan.Report.Strays, archivefile.GivingUp) {
-		_ = d.fs.Remove(filepath.Join(d.dir, archivefile.GivingUp))
+	if d.owns&owner.Tool == 0 && slices.Contains(plan.Report.Strays, restoremark.GivingUp) {
+		_ = d.fs.Remove(filepath.Join(d.dir, restoremark.GivingUp))
 	}
 }
 

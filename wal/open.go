@@ -13,9 +13,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/format/archivefile"
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -117,7 +117,7 @@ func mayHoldLog(dir string, names []string, mustExist bool) error {
 			return nil
 		}
 	}
-	if slices.Contains(names, archivefile.Restoring) {
+	if slices.Contains(names, restoremark.Restoring) {
 		return fmt.Errorf("wal: a restore to %s runs, or has not finished: wait for it, or run it again", dir)
 	}
 	if mustExist {

@@ -43,22 +43,22 @@ var diagram = []row{
 		"internal/format/codec internal/vfs recovery segment wal/streams"},
 	{"cmd/walctl/internal/transfer", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/progress cmd/walctl/internal/repair cmd/walctl/internal/stream cmd/walctl/internal/words " +
-		"internal/format/archivefile internal/format/codec internal/format/kind internal/format/raftfile internal/format/streamop internal/vfs recovery segment wal " +
+		"internal/format/restoremark internal/format/codec internal/format/kind internal/format/raftfile internal/format/streamop internal/vfs recovery segment wal " +
 		"wal/streams"},
 	{"cmd/walctl/internal/repair", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
-		"cmd/walctl/internal/verify cmd/walctl/internal/words internal/format/archivefile internal/format/kind internal/format/machinefmt " +
+		"cmd/walctl/internal/verify cmd/walctl/internal/words internal/format/restoremark internal/format/kind internal/format/machinefmt " +
 		"cmd/walctl/internal/draft internal/owner internal/vfs recovery segment wal wal/streams"},
 	{"cmd/walctl/internal/verify", "cmd/walctl/internal/content cmd/walctl/internal/logdir cmd/walctl/internal/progress " +
-		"cmd/walctl/internal/words internal/format/archivefile internal/human internal/format/kind internal/format/machinefmt internal/format/raftfile " +
+		"cmd/walctl/internal/words internal/format/restoremark internal/human internal/format/kind internal/format/machinefmt internal/format/raftfile " +
 		"cmd/walctl/internal/draft internal/owner internal/format/queuefmt internal/vfs recovery segment wal wal/streams"},
 	{"cmd/walctl/internal/draft", "internal/format/raftfile internal/vfs recovery segment"},
 	{"cmd/walctl/internal/content", "cmd/walctl/internal/keyring cmd/walctl/internal/logdir cmd/walctl/internal/words " +
-		"internal/format/archivefile internal/format/codec internal/human internal/format/kind internal/format/machinefmt internal/format/queuefmt internal/format/raftfile " +
+		"internal/format/restoremark internal/format/codec internal/human internal/format/kind internal/format/machinefmt internal/format/queuefmt internal/format/raftfile " +
 		"internal/format/streamop internal/vfs recovery segment wal wal/queue wal/streams"},
 	{"cmd/walctl/internal/keyring", "cmd/walctl/internal/decompress cmd/walctl/internal/logdir internal/format/codec recovery segment " +
 		"wal"},
 	{"cmd/walctl/internal/progress", "cmd/walctl/internal/logdir cmd/walctl/internal/words internal/vfs"},
-	{"cmd/walctl/internal/logdir", "internal/format/archivefile internal/vfs recovery segment wal"},
+	{"cmd/walctl/internal/logdir", "internal/format/archivefile internal/format/restoremark internal/vfs recovery segment wal"},
 	{"cmd/walctl/internal/outfile", "internal/vfs"},
 	{"cmd/walctl/internal/words", "recovery segment"},
 	{"cmd/walctl/internal/logtest", "internal/vfs internal/vfs/memfs segment wal"}, // for tests
@@ -91,15 +91,15 @@ var diagram = []row{
 	{"internal/testkit/sampledisk", "wal/waltest internal/testkit/scale"}, // for tests
 	{"internal/testkit/thindisk", "internal/testkit/need"},                // for tests
 	{"internal/testkit/storetest", "wal/archive"},                         // for tests
-	{"wal/archive", "internal/format/machinefmt wal wal/streams internal/format/codec internal/format/streamop wal/internal/source wal/internal/chain recovery segment internal/format/archivefile internal/vfs internal/format/kind"},
+	{"wal/archive", "internal/format/machinefmt wal wal/streams internal/format/codec internal/format/streamop wal/internal/source wal/internal/chain recovery segment internal/format/archivefile internal/format/restoremark internal/vfs internal/format/kind"},
 	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/format/queuefmt internal/owner internal/spin segment internal/vfs"},
 	{"wal/machine", "wal/internal/reserve wal/internal/savewatch wal wal/streams wal/internal/commit wal/internal/source internal/format/machinefmt internal/owner internal/spin segment internal/vfs"},
-	{"wal/journal", "wal wal/internal/commit wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs internal/format/archivefile internal/human internal/format/kind"},
+	{"wal/journal", "wal wal/internal/commit wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs internal/format/restoremark internal/human internal/format/kind"},
 	{"wal/streams", "internal/format/machinefmt wal wal/internal/source internal/owner segment internal/format/codec internal/format/streamop internal/spin"},
 	{"wal/waltest", "wal wal/files wal/internal/savewatch internal/vfs/memfs internal/vfs"},
 	{"wal/internal/savewatch", "wal internal/vfs"},
 	{"wal/files", "internal/vfs"},
-	{"wal", "wal/internal/source wal/internal/redo internal/owner wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain internal/format/archivefile internal/format/codec recovery segment internal/vfs/memfs internal/vfs internal/format/kind"},
+	{"wal", "wal/internal/source wal/internal/redo internal/owner wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain internal/format/restoremark internal/format/codec recovery segment internal/vfs/memfs internal/vfs internal/format/kind"},
 	{"wal/internal/reserve", "wal/internal/source wal/internal/commit segment internal/vfs"},
 	{"wal/internal/source", "wal/internal/viewer wal/internal/commit wal/internal/chain internal/format/codec recovery segment internal/vfs"},
 	{"wal/internal/redo", "wal/internal/chain internal/format/codec recovery segment internal/vfs internal/format/kind"},
@@ -122,7 +122,8 @@ var diagram = []row{
 	{"segment", "index segment/internal/readahead segment/internal/unhash internal/vfs"},
 	{"segment/internal/readahead", "internal/spin"},
 	{"index", ""},
-	{"internal/format/archivefile", "internal/vfs"},
+	{"internal/format/restoremark", "internal/vfs"},
+	{"internal/format/archivefile", ""},
 	{"internal/testkit/rounds", ""},
 	{"internal/spin", ""},
 	{"segment/internal/unhash", ""},

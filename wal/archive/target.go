@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tidemark/tidemark/internal/format/archivefile"
+	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -21,8 +21,8 @@ import (
 // file RESTORING, which keeps wal.Open from creating an empty log there.
 
 const (
-	busyName = archivefile.Restoring
-	noteName = archivefile.Restored
+	busyName = restoremark.Restoring
+	noteName = restoremark.Restored
 )
 
 // note is the content of the file .restored. It tells a restored log from the one that was lost, and

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/tidemark/tidemark/internal/format/archivefile"
 	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -90,7 +90,7 @@ func giveUpJournal(fsys vfs.FS, dir string) (changed bool, _ error) {
 		if err != nil {
 			return changed, err
 		}
-		err = archivefile.BeginGivingUp(lock, log)
+		err = restoremark.BeginGivingUp(lock, log)
 		if err == nil {
 			err = removeMark(lock, log)
 		}

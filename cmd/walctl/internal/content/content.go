@@ -10,10 +10,10 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/internal/format/archivefile"
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/raftfile"
+	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -106,7 +106,7 @@ func (l Log) OwnerFinding(ctx context.Context, plan *recovery.Plan) (remedy stri
 	if err := k.Check(meta, plan.Report.First, plan.Report.Last); err != nil {
 		return k.Restore + ".", err
 	}
-	if !k.KeepsLSNs() || !l.Has(archivefile.Restored) { // only an import fills gaps, and it leaves that file
+	if !k.KeepsLSNs() || !l.Has(restoremark.Restored) { // only an import fills gaps, and it leaves that file
 		return "", nil
 	}
 	if n := l.countEmpty(ctx, k.Oldest(meta)); n > 0 {

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 
 	"github.com/tidemark/tidemark/internal/format/archivefile"
+	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -40,7 +41,7 @@ func (d Dir) Has(name string) bool {
 // NoLog returns the error for a directory without a log. It says what is there instead.
 func (d Dir) NoLog() error {
 	switch {
-	case d.Has(archivefile.Restoring):
+	case d.Has(restoremark.Restoring):
 		return fmt.Errorf("a restore to %s runs, or has not finished: wait for it, or run it again", d.Path)
 	case d.Has(archivefile.Head) && d.Has(archivefile.Lock):
 		return fmt.Errorf("%s has an archive, not a log: \"walctl restore\" makes a log of it", d.Path)

@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"github.com/tidemark/tidemark/internal/format/archivefile"
+	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -17,7 +17,7 @@ import (
 // GiveUp calls lose, which drops records and closes the log. Then it marks the log as restored. After an error,
 // any record may be lost, so the file GivingUp stays.
 func (d Dir) GiveUp(lose func() error) error {
-	if err := d.whileLocked(func(d Dir) error { return archivefile.BeginGivingUp(d.FS, d.Path) }); err != nil {
+	if err := d.whileLocked(func(d Dir) error { return restoremark.BeginGivingUp(d.FS, d.Path) }); err != nil {
 		return err
 	}
 	if err := lose(); err != nil {
@@ -28,7 +28,7 @@ func (d Dir) GiveUp(lose func() error) error {
 
 // IsRestored reports whether the log has the mark, or the file that stands for it.
 func (d Dir) IsRestored() bool {
-	return d.Has(archivefile.GivingUp) || d.Has(archivefile.Restored) && d.IsCopy()
+	return d.Has(restoremark.GivingUp) || d.Has(restoremark.Restored) && d.IsCopy()
 }
 
 // IsCopy reports whether FRONT ends the log, as that of a backup does.
@@ -74,11 +74,11 @@ func (d Dir) end() error {
 	return segment.CreateFront(d.FS, d.Path, filepath.Join(d.Path, segment.FrontName), front)
 }
 
-func (d Dir) endGivingUp() error { return archivefile.EndGivingUp(d.FS, d.Path) }
+func (d Dir) endGivingUp() error { return restoremark.EndGivingUp(d.FS, d.Path) }
 
 // note makes a durable note of a restore that names no archive. It keeps a note that is there, unless a crash has left it empty.
 func (d Dir) note() error {
-	path := filepath.Join(d.Path, archivefile.Restored)
+	path := filepath.Join(d.Path, restoremark.Restored)
 	file, err := d.FS.Create(path)
 	if errors.Is(err, fs.ErrExist) {
 		file, err = d.FS.Open(path, vfs.ReadWrite)

@@ -11,9 +11,9 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/internal/format/archivefile"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/machinefmt"
+	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -72,7 +72,7 @@ func (r *repairer) giveUp(ctx context.Context) (Result, error) {
 		return result, err
 	}
 	for _, dir := range marked { // a copy may still repair the log
-		err = errors.Join(err, archivefile.EndGivingUp(r.log.FS, dir))
+		err = errors.Join(err, restoremark.EndGivingUp(r.log.FS, dir))
 	}
 	if !wasRestored {
 		err = errors.Join(err, r.log.KeepAll())
@@ -82,7 +82,7 @@ func (r *repairer) giveUp(ctx context.Context) (Result, error) {
 
 // lacksOnlyMark reports whether an earlier run has given up records, and has then failed, as on a full disk.
 func (r *repairer) lacksOnlyMark() bool {
-	if !r.log.Has(archivefile.GivingUp) {
+	if !r.log.Has(restoremark.GivingUp) {
 		return false
 	}
 	plan, err := recovery.Examine(recovery.Config{FS: r.log.FS, Dir: r.log.Path, Full: !r.isSet})
@@ -100,10 +100,10 @@ func (r *repairer) markDependents(k *kind.Kind) (marked []string, err error) {
 		return nil, err
 	}
 	for _, log := range k.Dependents(r.log.FS, dir) {
-		if !vfs.HasFile(r.log.FS, filepath.Join(log, archivefile.GivingUp)) {
+		if !vfs.HasFile(r.log.FS, filepath.Join(log, restoremark.GivingUp)) {
 			marked = append(marked, log)
 		}
-		if err := archivefile.BeginGivingUp(r.log.FS, log); err != nil {
+		if err := restoremark.BeginGivingUp(r.log.FS, log); err != nil {
 			return marked, err
 		}
 	}

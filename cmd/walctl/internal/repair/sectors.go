@@ -13,8 +13,8 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/internal/format/archivefile"
 	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -133,14 +133,14 @@ func (t *target) giveUpFiles(u *verify.Unreadable, paths []string) error {
 	t.sectors.givenUp = u
 	t.sectors.restored = wasRestored || u.LosesNewest() && u.Kind.OnDamage != kind.Passes
 	if !t.dryRun {
-		if err := archivefile.BeginGivingUp(t.FS, t.Path); err != nil {
+		if err := restoremark.BeginGivingUp(t.FS, t.Path); err != nil {
 			return err
 		}
 	}
 	for i, path := range paths {
 		err := t.replace(path)
 		if err != nil && i == 0 && !wasRestored && t.drafts.Has(path) && !t.dryRun {
-			err = errors.Join(err, archivefile.EndGivingUp(t.FS, t.Path))
+			err = errors.Join(err, restoremark.EndGivingUp(t.FS, t.Path))
 		}
 		if err != nil {
 			return err
@@ -174,7 +174,7 @@ func (t *target) replace(path string) error {
 // isInterrupted reports whether an earlier run has given up bad sectors, and has not come to its end.
 func (r *repairer) isInterrupted() bool {
 	names, _ := r.log.FS.List(r.log.Path) // the next step reports that error
-	return slices.Contains(names, archivefile.GivingUp) && slices.ContainsFunc(names, draft.IsKept)
+	return slices.Contains(names, restoremark.GivingUp) && slices.ContainsFunc(names, draft.IsKept)
 }
 
 // goOn makes the log open again with zeros in its newest segment: it begins a segment after them. Then they are damage

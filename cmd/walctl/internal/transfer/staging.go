@@ -11,9 +11,9 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
-	"github.com/tidemark/tidemark/internal/format/archivefile"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/raftfile"
+	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -118,7 +118,7 @@ func (s *staging) move() error {
 		if _, isSegment := segment.ParseName(name); (isSegment || raftfile.IsName(name)) && err == nil {
 			err = s.fsys.RenameNew(filepath.Join(s.temp, name), filepath.Join(s.dir, name))
 		}
-		if name == archivefile.Restored && err == nil { // an interrupted run may have left one
+		if name == restoremark.Restored && err == nil { // an interrupted run may have left one
 			err = s.fsys.Rename(filepath.Join(s.temp, name), filepath.Join(s.dir, name))
 		}
 	}
@@ -162,7 +162,7 @@ func (s *staging) undoMove() {
 	if at := slices.IndexFunc(names, raftfile.IsName); at >= 0 && len(paths) > 0 {
 		paths = slices.Insert(paths, 0, filepath.Join(s.dir, names[at]))
 	}
-	for _, path := range append(paths, filepath.Join(s.dir, archivefile.Restored)) {
+	for _, path := range append(paths, filepath.Join(s.dir, restoremark.Restored)) {
 		_ = s.fsys.Remove(path) // if it stays, import says that dir is not empty
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/draft"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/internal/format/archivefile"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/raftfile"
+	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -54,7 +54,7 @@ func (v *Result) noteOthers(n *Notes) error {
 	}
 	isKnown := func(name string) bool {
 		isSet := v.Set != nil || v.unchecked != nil
-		return name == archivefile.Restored || name == archivefile.GivingUp || raftfile.IsName(name) || isSet && raftfile.IsGroupName(name)
+		return name == restoremark.Restored || name == restoremark.GivingUp || raftfile.IsName(name) || isSet && raftfile.IsGroupName(name)
 	}
 	if strays := slices.DeleteFunc(slices.Clone(v.Plan.Report.Strays), isKnown); len(strays) > 0 {
 		n.addf("Not part of the log: %s", strings.Join(strays, " "))
