@@ -91,12 +91,19 @@ var diagram = []row{
 	{"internal/testkit/sampledisk", "wal/waltest internal/testkit/scale"}, // for tests
 	{"internal/testkit/thindisk", "internal/testkit/need"},                // for tests
 	{"internal/testkit/storetest", "wal/archive"},                         // for tests
-	{"wal/archive", "internal/format/machinefmt wal wal/streams internal/format/codec internal/format/streamop wal/internal/source wal/internal/chain recovery segment internal/format/archivefile internal/format/restoremark internal/vfs internal/format/kind"},
-	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/format/queuefmt internal/owner internal/spin segment internal/vfs"},
-	{"wal/machine", "wal/internal/reserve wal/internal/savewatch wal wal/streams wal/internal/commit wal/internal/source internal/format/machinefmt internal/owner internal/spin segment internal/vfs"},
-	{"wal/journal", "wal wal/internal/commit wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs internal/format/restoremark internal/human internal/format/kind"},
-	{"wal/streams", "internal/format/machinefmt wal wal/internal/source internal/owner segment internal/format/codec internal/format/streamop internal/spin"},
-	{"wal/waltest", "wal wal/files wal/internal/savewatch internal/vfs/memfs internal/vfs"},
+	{"wal/archive", "wal wal/internal/chain wal/internal/chansync wal/internal/source wal/streams internal/format/archivefile " +
+		"internal/format/codec internal/format/kind internal/format/machinefmt internal/format/restoremark " +
+		"internal/format/streamop recovery segment internal/vfs"},
+	{"wal/queue", "wal wal/internal/chansync wal/internal/commit wal/internal/reserve wal/internal/source " +
+		"internal/format/queuefmt segment internal/owner internal/spin internal/vfs"},
+	{"wal/machine", "wal wal/internal/chansync wal/internal/commit wal/internal/reserve wal/internal/savewatch " +
+		"wal/internal/source wal/streams internal/format/machinefmt segment internal/owner internal/spin " +
+		"internal/vfs"},
+	{"wal/journal", "wal wal/internal/chansync wal/internal/commit wal/internal/redo wal/internal/source internal/format/kind " +
+		"internal/format/restoremark recovery segment internal/human internal/owner internal/vfs"},
+	{"wal/streams", "wal wal/internal/chansync wal/internal/source internal/format/codec internal/format/machinefmt " +
+		"internal/format/streamop segment internal/owner internal/spin"},
+	{"wal/waltest", "wal wal/files wal/internal/chansync wal/internal/savewatch internal/vfs internal/vfs/memfs"},
 	{"wal/internal/savewatch", "wal internal/vfs"},
 	{"wal/files", "internal/vfs"},
 	{"wal", "wal/internal/source wal/internal/redo internal/owner wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain internal/format/restoremark internal/format/codec recovery segment internal/vfs/memfs internal/vfs internal/format/kind"},
@@ -108,7 +115,8 @@ var diagram = []row{
 	{"wal/internal/tail", "wal/internal/supply wal/internal/chain internal/format/codec recovery segment internal/vfs"},
 	{"wal/internal/supply", "segment internal/vfs"},
 	{"wal/internal/viewer", "wal/internal/chain internal/format/codec recovery segment internal/vfs"},
-	{"wal/internal/chain", "internal/format/codec recovery segment internal/vfs"},
+	{"wal/internal/chain", "wal/internal/chansync internal/format/codec recovery segment internal/vfs"},
+	{"wal/internal/chansync", ""},
 	{"internal/testkit/codectest", "internal/format/codec segment"}, // for tests
 	{"internal/format/kind", "internal/format/codec internal/format/machinefmt internal/owner internal/format/queuefmt internal/format/raftfile internal/format/streamop recovery segment internal/vfs"},
 	{"internal/format/codec", "recovery segment internal/human"},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/chain"
+	"github.com/tidemark/tidemark/wal/internal/chansync"
 	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
@@ -67,11 +68,11 @@ type Archiver struct {
 	stop      context.CancelCauseFunc // ends running
 	loops     sync.WaitGroup
 
-	// Owned by the goroutine that has the turn.
-	turn   turn
-	writer writer
+	// Owned by the goroutine that holds writing.
+	writing chansync.Mutex
+	writer  writer
 
-	snapshots turn                     // of a call of Snapshot
+	snapshots chansync.Mutex           // held by a call of Snapshot
 	storing   atomic.Pointer[snapshot] // the one of that call, from before its first chunk; nil: none
 
 	retention retention
@@ -99,7 +100,7 @@ func start(log *wal.Log, store Store, opts *Options, host string, pieceSize int6
 		return nil, fmt.Errorf("archive: Options has Interval %v, MaxHeld %d, Keep %v and NewTimeline %d, want none below 0",
 			o.Interval, o.MaxHeld, o.Keep, o.NewTimeline)
 	}
-	a := &Archiver{log: source.Of(log), pieceSize: pieceSize, kick: make(chan struct{}, 1), turn: newTurn(), snapshots: newTurn()}
+	a := &Archiver{log: source.Of(log), pieceSize: pieceSize, kick: make(chan struct{}, 1), writing: chansync.NewMutex(), snapshots: chansync.NewMutex()}
 	o.Interval, o.Logger = cmp.Or(o.Interval, time.Second), cmp.Or(o.Logger, slog.Default()).With("wal", a.log.Dir)
 	a.opts, a.keep = o, a.log.Chain.Keeps.Add(o.MaxHeld)
 	a.log.Chain.Keeps.Remove(a.log.Await)
@@ -107,7 +108,7 @@ func start(log *wal.Log, store Store, opts *Options, host string, pieceSize int6
 	a.writer.inside, a.progress.current = a.log.Line != nil, time.Now()
 	a.writer.mustExist = o.MustExist
 	a.writer.awaitsSnapshot = o.AwaitSnapshot
-	a.retention = retention{turn: newTurn(), named: map[string]bool{}}
+	a.retention = retention{pruning: chansync.NewMutex(), named: map[string]bool{}}
 	a.running, a.stop = context.WithCancelCause(context.Background())
 	a.loops.Go(a.uploadLoop)
 	a.loops.Go(a.auditLoop)
@@ -143,15 +144,15 @@ func (a *Archiver) uploadLoop() {
 // tries limits how often a round begins again at once.
 const tries = 20
 
-// do calls f with the turn, and again if f says so. It stops the Archiver if no later round can succeed.
+// do calls f while it holds writing, and again if f says so. It stops the Archiver if no later round can succeed.
 func (a *Archiver) do(ctx context.Context, f func(context.Context) (again bool, err error)) error {
 	ctx, cancel := a.whileRunning(ctx)
 	defer cancel()
-	if err := a.turn.take(ctx); err != nil {
+	if err := lock(ctx, a.writing); err != nil {
 		return a.unfinished(err)
 	}
-	defer a.turn.end()
-	if a.running.Err() != nil { // the last turn has stopped it, and ctx ends only a moment later
+	defer a.writing.Unlock()
+	if a.running.Err() != nil { // the last call has stopped it, and ctx ends only a moment later
 		return context.Cause(a.running)
 	}
 	for try := 1; ; try++ {
@@ -192,7 +193,7 @@ func (a *Archiver) unfinished(err error) error {
 	return err
 }
 
-// upload makes a round, and then calls then with the turn, unless that is nil. With flush, the round has
+// upload makes a round, and then calls then while it holds writing, unless that is nil. With flush, the round has
 // all earlier appends, and proves that the archive is still this writer's.
 func (a *Archiver) upload(ctx context.Context, flush bool, then func(context.Context) error) error {
 	var outcome error // of the last round

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark/tidemark/internal/format/archivefile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/internal/chansync"
 )
 
 // Dir returns a store that keeps each object as a file in the directory path. The first Put creates
@@ -27,13 +28,15 @@ func Dir(path string) Store {
 	return dirOn(vfs.OS(), path)
 }
 
-func dirOn(fsys vfs.FS, path string) *dir { return &dir{fs: fsys, path: path, putting: newTurn()} }
+func dirOn(fsys vfs.FS, path string) *dir {
+	return &dir{fs: fsys, path: path, putting: chansync.NewMutex()}
+}
 
 // dir is a store in a directory. The version of an object is the checksum of its content.
 type dir struct {
 	fs      vfs.FS
 	path    string
-	putting turn
+	putting chansync.Mutex
 	made    bool // under putting: if the directory is missing now, its disk may be
 }
 
@@ -41,10 +44,10 @@ type dir struct {
 const putName = ".put"
 
 func (d *dir) Put(ctx context.Context, name string, data []byte, replaces string) (string, error) {
-	if err := d.putting.take(ctx); err != nil {
+	if err := lock(ctx, d.putting); err != nil {
 		return "", err
 	}
-	defer d.putting.end()
+	defer d.putting.Unlock()
 	lock, err := d.lock(ctx)
 	if err != nil {
 		return "", err

@@ -6,7 +6,7 @@ import (
 )
 
 // deleteOrphans deletes the chunks that no piece names, and that no piece ever will. The caller has the
-// turn of retention. The order matters:
+// lock pruning. The order matters:
 //
 //  1. It lists the chunks. So a snapshot that begins later has none among them.
 //  2. It leaves out the snapshot that runs. All others of this writer have ended.

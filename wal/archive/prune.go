@@ -9,14 +9,15 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/format/streamop"
+	"github.com/tidemark/tidemark/wal/internal/chansync"
 )
 
 const deletesAtOnce = 4
 
 // retention is what Prune remembers, so that it does not read the same history at each run.
 type retention struct {
-	turn  turn // of a call of Prune, which owns the other fields
-	lines lineCache
+	pruning chansync.Mutex // held by a call of Prune, which owns the other fields
+	lines   lineCache
 
 	named     map[string]bool // the prefixes of the snapshots that the pieces name,
 	namedUpTo uint64          // up to this one
@@ -71,10 +72,10 @@ func (a *Archiver) Prune(ctx context.Context) error {
 	}
 	ctx, cancel := a.whileRunning(ctx)
 	defer cancel()
-	if err := a.retention.turn.take(ctx); err != nil {
+	if err := lock(ctx, a.retention.pruning); err != nil {
 		return a.unfinished(err)
 	}
-	defer a.retention.turn.end()
+	defer a.retention.pruning.Unlock()
 	c, tip, err := a.current(ctx)
 	if err != nil || tip.N == 0 {
 		return err

@@ -39,7 +39,7 @@ func (a *Archiver) claimLoop() {
 }
 
 // own returns nil if the archive is this writer's, as far as it knows. Uploads may fail meanwhile: a full
-// store needs retention most. The caller has the turn.
+// store needs retention most. Requires writing.
 func (a *Archiver) own(ctx context.Context) (again bool, err error) {
 	w := &a.writer
 	if w.claimed && !w.fresh {
@@ -57,7 +57,7 @@ func (a *Archiver) own(ctx context.Context) (again bool, err error) {
 	return false, nil
 }
 
-// asOwner calls f with the turn, if the archive is this writer's.
+// asOwner calls f while it holds writing, if the archive is this writer's.
 func (a *Archiver) asOwner(ctx context.Context, f func(context.Context) error) error {
 	return a.do(ctx, func(ctx context.Context) (bool, error) {
 		if again, err := a.own(ctx); err != nil {

@@ -31,10 +31,10 @@ func (a *Archiver) Snapshot(ctx context.Context, lsn wal.LSN, r io.Reader) error
 	epoch := a.log.Chain.Rewinds.Now()
 	ctx, cancel := a.whileRunning(ctx)
 	defer cancel()
-	if err := a.snapshots.take(ctx); err != nil {
+	if err := lock(ctx, a.snapshots); err != nil {
 		return err
 	}
-	defer a.snapshots.end()
+	defer a.snapshots.Unlock()
 	s, store := snapshot{Token: rand.Text(), LSN: lsn}, timed{}
 	var term int
 	defer a.storing.Store(nil)
@@ -80,7 +80,7 @@ func (a *Archiver) Snapshot(ctx context.Context, lsn wal.LSN, r io.Reader) error
 	})
 }
 
-// admit returns nil if s and the records after it are the log at the tip. The caller has the turn.
+// admit returns nil if s and the records after it are the log at the tip. Requires writing.
 func (a *Archiver) admit(ctx context.Context, s snapshot, epoch uint64) error {
 	switch tip := a.writer.tip; {
 	case tip.Machine != 0:

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/chain"
+	"github.com/tidemark/tidemark/wal/internal/chansync"
 )
 
 // Status is the state of an [Archiver], with counters since Start.
@@ -45,7 +45,7 @@ type progress struct {
 	gapAt   uint64    // the piece after the last gap
 	audit   audit     // the last one
 	warned  struct{ clock, loss bool }
-	news    chain.Signal // fires when tip changes
+	news    chansync.Signal // fires when tip changes
 }
 
 func (p *progress) change(f func()) {

@@ -5,26 +5,17 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tidemark/tidemark/wal/internal/chansync"
 )
 
-// turn is a mutex whose callers can give up.
-type turn chan struct{}
-
-func newTurn() turn { return make(turn, 1) }
-
-func (t turn) take(ctx context.Context) error {
-	if ctx.Err() != nil {
+// lock locks m, unless ctx has ended or ends meanwhile. The error is the cause of that.
+func lock(ctx context.Context, m chansync.Mutex) error {
+	if ctx.Err() != nil || m.LockContext(ctx) != nil {
 		return context.Cause(ctx)
 	}
-	select {
-	case t <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return nil
 }
-
-func (t turn) end() { <-t }
 
 // sleep returns after d, or the error of ctx.
 func sleep(ctx context.Context, d time.Duration) error {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/chansync"
 	"github.com/tidemark/tidemark/wal/internal/redo"
 )
 
@@ -36,7 +37,7 @@ type file struct {
 	listed bool // in Journal.mu.dirty, and under that lock
 
 	// io is held during each call except for reads. It guards the fields below.
-	io       turn
+	io       chansync.Mutex
 	from     int64 // the writes since the last Sync lie from here
 	to       int64 // to here; 0: there was none
 	direct   bool  // buffer lacks some of them, so the next Sync must sync the file

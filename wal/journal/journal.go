@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/chansync"
 	"github.com/tidemark/tidemark/wal/internal/commit"
 	"github.com/tidemark/tidemark/wal/internal/redo"
 	"github.com/tidemark/tidemark/wal/internal/source"
@@ -98,7 +99,7 @@ type Journal struct {
 	crowded  atomic.Bool  // the logs have more files than descriptors
 	bytes    atomic.Int64 // of the records that no checkpoint has truncated
 
-	checkpointing turn
+	checkpointing chansync.Mutex
 
 	mu struct {
 		sync.Mutex
@@ -147,7 +148,7 @@ func open(root string, o Options) (j *Journal, err error) {
 	}
 	o.Descriptors = cmp.Or(max(o.Descriptors, 0), vfs.IdleDescriptors())
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	j = &Journal{options: o, files: vfs.NewStrictPool(o.FS, o.Descriptors), checkpointing: make(turn, 1)}
+	j = &Journal{options: o, files: vfs.NewStrictPool(o.FS, o.Descriptors), checkpointing: chansync.NewMutex()}
 	j.calls, j.mu.dirSyncs = make(chan struct{}, min(maxCalls, 2+o.Descriptors/8)), map[string]*dirSync{}
 	j.pins = make(chan struct{}, cap(j.calls))
 	j.mu.dirs, j.mu.pause = map[string]*directory{}, minPause
@@ -322,9 +323,3 @@ func (j *Journal) call(fn func() error) error {
 	defer func() { <-j.calls }()
 	return fn()
 }
-
-// turn is a lock that is held during I/O. A sync.Mutex would stop the clock of a synctest bubble.
-type turn chan struct{}
-
-func (t turn) Lock()   { t <- struct{}{} }
-func (t turn) Unlock() { <-t }

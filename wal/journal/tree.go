@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/wal/internal/chansync"
 	"github.com/tidemark/tidemark/wal/internal/redo"
 )
 
@@ -27,8 +28,8 @@ func (t *tree) IsRoot(dir string) bool { return dir == t.journal.root || t.FS.Is
 type dirSync struct {
 	callers int // under Journal.mu
 	begun   atomic.Uint64
-	turn    turn
-	done    uint64 // the newest call that has succeeded; under turn
+	syncing chansync.Mutex
+	done    uint64 // the newest call that has succeeded; under syncing
 }
 
 func (t *tree) SyncDir(dir string) error {
@@ -36,7 +37,7 @@ func (t *tree) SyncDir(dir string) error {
 	j.mu.Lock()
 	s := j.mu.dirSyncs[dir]
 	if s == nil {
-		s = &dirSync{turn: make(turn, 1)}
+		s = &dirSync{syncing: chansync.NewMutex()}
 		j.mu.dirSyncs[dir] = s
 	}
 	s.callers++
@@ -50,8 +51,8 @@ func (t *tree) SyncDir(dir string) error {
 	}()
 
 	before := s.begun.Load()
-	s.turn.Lock()
-	defer s.turn.Unlock()
+	s.syncing.Lock()
+	defer s.syncing.Unlock()
 	if s.done > before {
 		return nil
 	}
@@ -70,7 +71,7 @@ func (t *tree) Lock(name string) (vfs.LockedDir, error) {
 		return j.options.FS.Lock(name)
 	}
 	d := &directory{tree: &tree{vfs.Journaled{FS: j.files}, j}, path: path, realPath: vfs.RealPath(t, path), name: j.place.Names(t, path)[0],
-		lockName: name, creating: make(turn, 1)}
+		lockName: name, creating: chansync.NewMutex()}
 	if err := j.checkNotKept(path); err != nil {
 		return nil, err
 	}
@@ -118,7 +119,7 @@ type directory struct {
 
 	lock     vfs.LockedDir // nil: it keeps none,
 	id       vfs.FileID    // and this is the id of the file lockName
-	creating turn
+	creating chansync.Mutex
 	syncing  int // its part of Journal.mu.syncing, and under that lock
 
 	mu       sync.Mutex
@@ -278,7 +279,7 @@ func (d *directory) Open(name string, mode vfs.Mode) (f vfs.File, err error) {
 	if err != nil || mode == vfs.ReadOnly {
 		return f, err
 	}
-	return &file{File: f, dir: d, name: name, io: make(turn, 1)}, nil
+	return &file{File: f, dir: d, name: name, io: chansync.NewMutex()}, nil
 }
 
 func (d *directory) Remove(name string) error {

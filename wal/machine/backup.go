@@ -100,10 +100,10 @@ func isOfStore(meta []byte) bool {
 	return err == nil && root.Kind == machinefmt.InStore
 }
 
-// backup is a Checkpoint with stores. It holds disk.turn from the first copy until the log is copied. So no flush changes
+// backup is a Checkpoint with stores. It holds disk.saving from the first copy until the log is copied. So no flush changes
 // a store, and the log keeps all records that the copies lack.
 //
-// A relief or a Close must not wait for copyStore, which may be waiting for them. They take the turn, and the backup fails
+// A relief or a Close must not wait for copyStore, which may be waiting for them. They take disk.saving, and the backup fails
 // before it has written to dir.
 type backup struct {
 	machine   *core
@@ -125,7 +125,7 @@ func (b *backup) run() error {
 		return err
 	}
 	d.wakeCalls()
-	d.turn.Lock()
+	d.saving.Lock()
 	for stores := b.uncopied(); len(stores) > 0; stores = b.uncopied() { // shards may be created meanwhile
 		for _, s := range stores {
 			if err := b.copy(s); err != nil {
@@ -133,7 +133,7 @@ func (b *backup) run() error {
 			}
 		}
 	}
-	defer d.turn.Unlock()
+	defer d.saving.Unlock()
 	return m.log.checkpoint(b.dir)
 }
 
@@ -158,7 +158,7 @@ func (b *backup) uncopied() []store {
 	return slices.DeleteFunc(b.machine.stores(), func(s store) bool { return b.copied[s] })
 }
 
-// copy requires disk.turn. After an error the caller no longer has it.
+// copy requires disk.saving. After an error the caller no longer has it.
 func (b *backup) copy(s store) error {
 	m, ended := b.machine, make(chan error, 1)
 	b.copies.Go(func() { ended <- isolated(func() error { return b.copyStore(s.name) }) })
@@ -171,7 +171,7 @@ func (b *backup) copy(s store) error {
 	case err = <-ended:
 	}
 	if err != nil {
-		m.disk.turn.Unlock()
+		m.disk.saving.Unlock()
 		return fmt.Errorf("copy the store %q: %w", s.name, err)
 	}
 	b.copied[s] = true
@@ -182,10 +182,10 @@ func (m *core) closedInCopy() error {
 	return fmt.Errorf("%w: machine %s was closed", wal.ErrClosed, m.name)
 }
 
-// seizeTurn locks the turn. A backup that copies a store fails with cause.
-func (d *disk) seizeTurn(cause error) {
+// seizeSaving locks disk.saving. A backup that copies a store fails with cause.
+func (d *disk) seizeSaving(cause error) {
 	select {
-	case d.turn <- struct{}{}:
+	case d.saving <- struct{}{}:
 	case d.yield <- cause:
 	}
 }

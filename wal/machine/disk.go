@@ -11,10 +11,11 @@ import (
 
 	"github.com/tidemark/tidemark/internal/format/machinefmt"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/chansync"
 	"github.com/tidemark/tidemark/wal/streams"
 )
 
-// disk is what the machines of one log share: the turn to save, and the reserve.
+// disk is what the machines of one log share: the lock of saves, and the reserve.
 //
 // A save needs space before it frees any. So each machine has a share of the reserve, and admits only the calls that
 // its share covers. When the disk is full, a relief pauses all machines, empties the reserve, and lets each one save.
@@ -23,12 +24,12 @@ type disk struct {
 	set   *streams.Set     // nil: the log has one machine
 	names map[string]*core // its machines, also while they open; under disks
 
-	turn    fairLock      // held during a save, and by a checkpoint of stores
-	yield   chan error    // while a checkpoint copies a store, it gives the turn to a sender, and fails with that error
-	copying atomic.Bool   // a checkpoint has the turn, or waits for it
-	reliefs atomic.Uint64 // that have ended
+	saving  chansync.Mutex // held during a save, and by a checkpoint of stores
+	yield   chan error     // while a checkpoint copies a store, it gives disk.saving to a sender, and fails with that error
+	copying atomic.Bool    // a checkpoint has disk.saving, or waits for it
+	reliefs atomic.Uint64  // that have ended
 
-	mu      fairLock // held during a relief
+	mu      chansync.Mutex // held during a relief
 	shares  map[*core]int64
 	total   int64 // of the shares, in bytes
 	largest int64 // bytes that a closed machine of the set may need for its save
@@ -48,7 +49,7 @@ func lockDisk(m *core) (*disk, error) {
 	set := m.opts.Set
 	d := disks.bySet[set]
 	if d == nil {
-		d = &disk{set: set, names: map[string]*core{}, turn: newFairLock(), yield: make(chan error), mu: newFairLock(), shares: map[*core]int64{}}
+		d = &disk{set: set, names: map[string]*core{}, saving: chansync.NewMutex(), yield: make(chan error), mu: chansync.NewMutex(), shares: map[*core]int64{}}
 		d.reserve = newSaveRoom(m.log.files(), &m.opts)
 	}
 	if d.names[m.name] != nil {
@@ -231,8 +232,8 @@ func (d *disk) relieve() {
 }
 
 func (d *disk) saveAll(machines []*core) {
-	d.seizeTurn(fmt.Errorf("%w, and the machines had to save", wal.ErrNoSpace))
-	defer d.turn.Unlock()
+	d.seizeSaving(fmt.Errorf("%w, and the machines had to save", wal.ErrNoSpace))
+	defer d.saving.Unlock()
 	for _, m := range machines {
 		m.dropSurplus()
 	}

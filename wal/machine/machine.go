@@ -30,7 +30,7 @@ type Machine[S, R any] struct {
 
 // core is the part of a Machine that does not depend on the types of the user.
 //
-// The order of the locks is: disk.mu, disk.turn, view, mu. The machine does no I/O under the last two.
+// The order of the locks is: disk.mu, disk.saving, view, mu. The machine does no I/O under the last two.
 type core struct {
 	// Set by Open, then read-only.
 	name     string

@@ -82,15 +82,15 @@ func (m *core) isDue() bool {
 func (m *core) saveIfDue() {
 	if !m.mu.saving && m.isDue() {
 		m.mu.saving = true
-		m.spawn(m.saveInTurn)
+		m.spawn(m.lockAndSave)
 	}
 }
 
-func (m *core) saveInTurn() {
+func (m *core) lockAndSave() {
 	select {
-	case m.disk.turn <- struct{}{}:
+	case m.disk.saving <- struct{}{}:
 	case <-m.closing:
-		m.disk.seizeTurn(m.closedInCopy())
+		m.disk.seizeSaving(m.closedInCopy())
 	}
 	m.mu.Lock()
 	demand := m.mu.demand
@@ -102,11 +102,11 @@ func (m *core) saveInTurn() {
 	}
 	err := m.save(how)
 	if isFull(err) && m.mayGainByRelief() {
-		m.disk.turn.Unlock()
+		m.disk.saving.Unlock()
 		err = m.disk.saveInRelief(m, err)
 	} else {
 		err = m.report(err)
-		m.disk.turn.Unlock()
+		m.disk.saving.Unlock()
 	}
 	m.disk.limitShare(m, m.shareAfter(how))
 
@@ -130,7 +130,7 @@ func (m *core) shareAfter(how effort) int64 {
 	return m.need(2*m.threshold() + leastAhead)
 }
 
-// save saves the state, and drops the records that it covers. Requires disk.turn.
+// save saves the state, and drops the records that it covers. Requires disk.saving.
 func (m *core) save(how effort) error {
 	m.dropSurplus()
 	if how == thorough {
@@ -294,7 +294,7 @@ func (m *core) canFreeSpace() bool {
 	return !m.mu.compact && !m.mu.reliefFailed && m.mu.failed == nil
 }
 
-// saveForRelief requires disk.turn. After a failure, reliefs skip m until its next save is due.
+// saveForRelief requires disk.saving. After a failure, reliefs skip m until its next save is due.
 func (m *core) saveForRelief() {
 	_ = m.report(m.save(thorough)) // Stats has it
 	m.mu.Lock()

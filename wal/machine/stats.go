@@ -15,7 +15,7 @@ type Stats struct {
 	SnapshotBytes int64 // of the last snapshot, before compression
 	Reserved      int64 // bytes in the file RESERVE, which the machines of a set share
 
-	Saving      bool   // a save runs, or waits for its turn
+	Saving      bool   // a save runs, or waits for another
 	Saves       uint64 // that have succeeded
 	FailedSaves uint64
 	SaveErr     error // why the last save has failed, or nil

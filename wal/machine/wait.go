@@ -73,13 +73,3 @@ func sleep(ctx context.Context, d time.Duration) error {
 		return ctx.Err()
 	}
 }
-
-// fairLock is a mutex for long waits, which it serves in their order. Unlike a sync.Mutex, it lets the time pass in a
-// bubble of testing/synctest.
-type fairLock chan struct{}
-
-func newFairLock() fairLock { return make(fairLock, 1) }
-
-func (l fairLock) Lock() { l <- struct{}{} }
-
-func (l fairLock) Unlock() { <-l }

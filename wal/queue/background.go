@@ -50,8 +50,8 @@ func (q *Queue) saveInBackground(w *warner) {
 
 // tend is one round of the background. done is false if work is left, although nothing may change.
 func (q *Queue) tend(rotation int64) (done bool, err error) {
-	q.saving.lock()
-	defer q.saving.unlock()
+	q.saving.Lock()
+	defer q.saving.Unlock()
 	err = q.save(aside)
 	if err == nil {
 		err = q.withReserve(func() error { return q.reclaim(rotation) })

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/format/queuefmt"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/chain"
+	"github.com/tidemark/tidemark/wal/internal/chansync"
 )
 
 // Consumer gets every item of a queue. Goroutines that share a Consumer share its work: an item goes to one of them.
@@ -16,10 +16,10 @@ type Consumer struct {
 
 	reported throttle // of unreadable items
 
-	changed chain.Signal // fires after a Nack, and when the consumer is deleted
-	waiting turn         // held by the one Next that waits for signals
+	changed chansync.Signal // fires after a Nack, and when the consumer is deleted
+	waiting chansync.Mutex  // held by the one Next that waits for signals
 	reading struct {
-		turn
+		chansync.Mutex
 		reader *wal.Reader // of new items; may be nil
 		at     ID          // the item that reader reads next; 0: it needs a Seek
 		run    int         // bytes read since the consumer was last at the end of the log
@@ -27,8 +27,8 @@ type Consumer struct {
 }
 
 func newConsumer(q *Queue, at *cursor) *Consumer {
-	c := &Consumer{q: q, cursor: at, waiting: newTurn()}
-	c.reading.turn = newTurn()
+	c := &Consumer{q: q, cursor: at, waiting: chansync.NewMutex()}
+	c.reading.Mutex = chansync.NewMutex()
 	return c
 }
 
@@ -42,8 +42,8 @@ func (q *Queue) Consumer(name string) (*Consumer, error) {
 		return nil, fmt.Errorf("queue: consumer %.80q: want a name of 1 to %d bytes of UTF-8, without control characters",
 			name, queuefmt.MaxNameSize)
 	}
-	q.saving.lock()
-	defer q.saving.unlock()
+	q.saving.Lock()
+	defer q.saving.Unlock()
 	c, isNew, err := q.findOrAdd(name)
 	if !isNew {
 		return c, err
@@ -89,8 +89,8 @@ func (q *Queue) remove(c *Consumer) {
 // DeleteConsumer returns once that is durable. After an error of [Queue.Sync] the consumer is deleted too, but may be back
 // after a restart.
 func (q *Queue) DeleteConsumer(name string) error {
-	q.saving.lock()
-	defer q.saving.unlock()
+	q.saving.Lock()
+	defer q.saving.Unlock()
 	if err := q.giveUp(name); err != nil {
 		return err
 	}

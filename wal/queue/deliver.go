@@ -32,10 +32,10 @@ func (c *Consumer) Next(ctx context.Context) (Item, error) {
 	if item, err := c.takeSound(ctx); item.ID != 0 || err != nil {
 		return item, err
 	}
-	if err := c.waiting.lockContext(ctx); err != nil {
+	if err := c.waiting.LockContext(ctx); err != nil {
 		return Item{}, err
 	}
-	defer c.waiting.unlock()
+	defer c.waiting.Unlock()
 	for {
 		if err := c.await(ctx); err != nil {
 			return Item{}, err
@@ -121,10 +121,10 @@ func (c *Consumer) choose() (ID, error) {
 
 // take delivers an item, or passes damage. If no item is ready, it tries the unreadable ones again before it returns neither.
 func (c *Consumer) take(ctx context.Context) (Item, *Damage, error) {
-	if err := c.reading.lockContext(ctx); err != nil {
+	if err := c.reading.LockContext(ctx); err != nil {
 		return Item{}, nil, err
 	}
-	defer c.reading.unlock()
+	defer c.reading.Unlock()
 	item, damage, err := c.takeReady(ctx)
 	if item.ID != 0 || damage != nil || err != nil || !c.rereadNow() {
 		return item, damage, err

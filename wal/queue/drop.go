@@ -9,8 +9,8 @@ import (
 
 // dropExcess drops items before keep until the queue is within MaxBytes. If a read fails, the next Put tries again.
 func (q *Queue) dropExcess(keep ID) {
-	q.limiting.lock()
-	defer q.limiting.unlock()
+	q.limiting.Lock()
+	defer q.limiting.Unlock()
 	if !q.isOver() {
 		return
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
-// ledgerFile is the file LEDGER. Its two slots take turns, so a torn write leaves the ledger before it.
+// ledgerFile is the file LEDGER. Writes alternate between its two slots, so a torn write leaves the ledger before it.
 //
 // The queue never writes into a bad sector of the file: the write may fail, and the next Open may not read it.
 type ledgerFile struct {

@@ -79,10 +79,10 @@ func (q *Queue) whyFull(size int64) error {
 
 // awaitRoom is admit near a limit.
 func (q *Queue) awaitRoom(ctx context.Context, size int64) error {
-	if err := q.limiting.lockContext(ctx); err != nil {
+	if err := q.limiting.LockContext(ctx); err != nil {
 		return err
 	}
-	defer q.limiting.unlock()
+	defer q.limiting.Unlock()
 	for {
 		freed := q.freed.Arm()
 		written := q.written.Arm()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/format/queuefmt"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/chansync"
 	"github.com/tidemark/tidemark/wal/internal/reserve"
 )
 
@@ -38,10 +39,10 @@ func open(dir string, o Options) (*Queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	q := &Queue{items: itemsOf(log), opts: o, stop: make(chan struct{}), wake: make(chan struct{}, 1), limiting: newTurn()}
+	q := &Queue{items: itemsOf(log), opts: o, stop: make(chan struct{}), wake: make(chan struct{}, 1), limiting: chansync.NewMutex()}
 	q.logger = cmp.Or(o.Log.Logger, slog.Default()).With("queue", cmp.Or(o.Log.Name, dir))
 	q.close = sync.OnceValue(q.shutDown)
-	q.saving.turn = newTurn()
+	q.saving.Mutex = chansync.NewMutex()
 	q.saving.reserve = reserve.New(q.inside, o.Log.KeepFree)
 	if err := q.load(); err != nil {
 		_ = log.Close() // err is the one to report

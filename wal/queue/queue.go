@@ -2,7 +2,6 @@ package queue
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -10,7 +9,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/chain"
+	"github.com/tidemark/tidemark/wal/internal/chansync"
 	"github.com/tidemark/tidemark/wal/internal/reserve"
 )
 
@@ -26,15 +25,15 @@ type Queue struct {
 	wake       chan struct{} // tells the background that there is something to save
 	background sync.WaitGroup
 
-	freed   chain.Signal // fires when a consumer no longer needs an item
-	written chain.Signal // fires when the write of a Put has ended
+	freed   chansync.Signal // fires when a consumer no longer needs an item
+	written chansync.Signal // fires when the write of a Put has ended
 
 	reported throttle // of inexact limits
 
 	// The locks, in the order in which a goroutine may take them.
-	limiting turn // held by the Put that waits for room, or drops items
+	limiting chansync.Mutex // held by the Put that waits for room, or drops items
 	saving   struct {
-		turn
+		chansync.Mutex
 		saved      uint64 // mu.changes when the durable ledger was made
 		front      ID     // of that ledger
 		logged     bool   // that ledger is the meta
@@ -52,27 +51,6 @@ type Queue struct {
 		consumers map[string]*Consumer
 		changes   uint64 // of the ledger
 		acks      int64  // since Open
-	}
-}
-
-// turn is a lock whose waiters get it in their order, and may give up.
-type turn chan struct{}
-
-func newTurn() turn    { return make(turn, 1) }
-func (t turn) lock()   { t <- struct{}{} }
-func (t turn) unlock() { <-t }
-
-func (t turn) lockContext(ctx context.Context) error {
-	select { // much cheaper than a select with two channels
-	case t <- struct{}{}:
-		return nil
-	default:
-	}
-	select {
-	case t <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 
@@ -95,8 +73,8 @@ func (q *Queue) shutDown() error {
 	q.background.Wait()
 	q.awaitWrites()
 
-	q.saving.lock()
-	defer q.saving.unlock()
+	q.saving.Lock()
+	defer q.saving.Unlock()
 	err := q.save(inLog)
 	if err == nil && !q.opts.Log.AwaitArchive { // an archive lacks the end of the newest segment, which may exceed its MaxHeld
 		_ = q.reclaim(worthRotation) // or the next Open does

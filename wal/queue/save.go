@@ -39,8 +39,8 @@ func (q *Queue) Sync() error {
 	if q.isClosed() {
 		return wal.ErrClosed
 	}
-	q.saving.lock()
-	defer q.saving.unlock()
+	q.saving.Lock()
+	defer q.saving.Unlock()
 	if q.saving.saved >= changes {
 		q.wakeBackground() // a Rotate may have left a dead segment
 		return nil
@@ -51,9 +51,9 @@ func (q *Queue) Sync() error {
 // Checkpoint is [wal.Log.Checkpoint], and the copy also has all earlier acknowledgements. [Open] opens it as a queue.
 // On a full disk it may return [wal.ErrNoSpace].
 func (q *Queue) Checkpoint(dir string) (last ID, err error) {
-	q.saving.lock()
+	q.saving.Lock()
 	err = q.save(onlyInLog)
-	q.saving.unlock()
+	q.saving.Unlock()
 	if err != nil {
 		return 0, fmt.Errorf("queue: save before a checkpoint: %w", err)
 	}

@@ -46,19 +46,19 @@ func (q *Queue) hasLeftovers() bool {
 
 // keepFilesInLimit truncates for a Put near MaxBytes. The background alone would let fast producers outgrow that limit.
 func (q *Queue) keepFilesInLimit(ctx context.Context) {
-	if !q.inside.GainAt(q.front()).Segments || q.saving.lockContext(ctx) != nil {
+	if !q.inside.GainAt(q.front()).Segments || q.saving.LockContext(ctx) != nil {
 		return
 	}
-	defer q.saving.unlock()
+	defer q.saving.Unlock()
 	_ = q.saveAndReclaim(anywhere) // the background tries again, and reports it
 }
 
 // makeSpace frees what it can for a Put that has found the disk full. It returns only the error of ctx.
 func (q *Queue) makeSpace(ctx context.Context) error {
-	if err := q.saving.lockContext(ctx); err != nil {
+	if err := q.saving.LockContext(ctx); err != nil {
 		return err
 	}
-	defer q.saving.unlock()
+	defer q.saving.Unlock()
 	q.inside.Chain.Keeps.RemoveLapsing()
 	front := q.front()
 	// If the save fails, a crash only forgets counts. The next write tells whether the truncation has helped.

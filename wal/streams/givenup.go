@@ -76,7 +76,7 @@ func (s *Set) oldestGivenUp() LSN {
 	return s.mu.givenUp[0].pos
 }
 
-// declareGivenUp brings Root.Lost up to date. The caller has the keeper's turn.
+// declareGivenUp brings Root.Lost up to date. Requires keeper.working.
 func (s *Set) declareGivenUp(ctx context.Context) error {
 	if s.oldestGivenUp() == s.keeper.root.Lost {
 		return nil
@@ -87,6 +87,6 @@ func (s *Set) declareGivenUp(ctx context.Context) error {
 // declareIfWhole lets copies succeed as soon as a truncation has dropped the last such record.
 func (s *Set) declareIfWhole() {
 	if streamop.LostBelow(s.log.Meta(), s.log.FirstLSN()) != 0 && s.oldestGivenUp() == 0 {
-		_ = s.withTurn(s.keeper.ctx, s.declareGivenUp) // the next background work tries again
+		_ = s.withWorking(s.keeper.ctx, s.declareGivenUp) // the next background work tries again
 	}
 }

@@ -42,7 +42,7 @@ func (s *Set) holder() string {
 	return ""
 }
 
-// noteHeld ends a census. The caller has the keeper's turn.
+// noteHeld ends a census. Requires keeper.working.
 func (s *Set) noteHeld() {
 	h := &s.keeper.held
 	h.freeSince = time.Time{}
@@ -57,7 +57,7 @@ func (s *Set) noteHeld() {
 	}
 }
 
-// isReleased reports whether held segments have been free for long enough. The caller has the keeper's turn.
+// isReleased reports whether held segments have been free for long enough. Requires keeper.working.
 func (s *Set) isReleased() bool {
 	h := &s.keeper.held
 	if h.lookEvery == 0 || s.holder() != "" {
@@ -76,7 +76,7 @@ type refusals struct {
 	at    time.Time
 }
 
-// noteRefusals requires the keeper's turn.
+// noteRefusals requires keeper.working.
 func (k *keeper) noteRefusals(count uint64) {
 	if last := k.refusals.Load(); count > 0 && (last == nil || count > last.count) {
 		k.refusals.Store(&refusals{count, time.Now()})

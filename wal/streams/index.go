@@ -23,7 +23,7 @@ func (s *Set) indexStep() int {
 }
 
 // saveIndex writes an index, and makes its beginning the start of the set. After an error the old
-// start stays. The caller has the keeper's turn.
+// start stays. Requires keeper.working.
 func (s *Set) saveIndex(ctx context.Context, kept bool) error {
 	s.lock()
 	start, all := s.mu.applied+1, s.mu.all

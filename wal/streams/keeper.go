@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/chansync"
 	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
@@ -31,8 +32,8 @@ type keeper struct {
 
 	refusals atomic.Pointer[refusals] // for Stats; nil before the first
 
-	// The goroutine that has put a value into turn may do this work, and owns the fields below.
-	turn    chan struct{}
+	// The goroutine that holds working may do this work, and owns the fields below.
+	working chansync.Mutex
 	root    streamop.Root // the newest visible one
 	fragile bool          // some ops have one copy only, until the next index
 	census  int64         // table.dropped at the last census
@@ -50,7 +51,8 @@ func (d due) reached(t *table) bool { return t.written >= d.written || t.dropped
 func (k *keeper) init() {
 	k.ctx, k.cancel = context.WithCancel(context.Background())
 	k.kicks, k.news = make(chan struct{}, 1), make(chan struct{}, 1)
-	k.done, k.turn = make(chan struct{}), make(chan struct{}, 1)
+	k.done = make(chan struct{})
+	k.working = chansync.NewMutex()
 }
 
 // hooks returns the caller's hooks, with the keeper's added.
@@ -85,11 +87,11 @@ func (k *keeper) start(s *Set) {
 	go k.run(s)
 }
 
-// stop ends the goroutine and any Reclaim, and takes the turn for good.
+// stop ends the goroutine and any Reclaim, and locks working for good.
 func (k *keeper) stop() {
 	k.cancel()
 	<-k.done
-	k.turn <- struct{}{}
+	k.working.Lock()
 }
 
 // After an error the keeper pauses, each time twice as long.
@@ -103,7 +105,7 @@ func (k *keeper) run(s *Set) {
 	for pause := leastPause; ; {
 		k.freed.Store(false)
 		var look <-chan time.Time
-		err := s.withTurn(k.ctx, func(ctx context.Context) error {
+		err := s.withWorking(k.ctx, func(ctx context.Context) error {
 			err := s.work(ctx)
 			if every := s.lookEvery(); every > 0 {
 				look = time.After(every)
@@ -152,10 +154,10 @@ func (k *keeper) sleep(s *Set, kicks <-chan struct{}, retry, look <-chan time.Ti
 	}
 }
 
-func (s *Set) withTurn(ctx context.Context, work func(context.Context) error) error {
+func (s *Set) withWorking(ctx context.Context, work func(context.Context) error) error {
 	select {
-	case s.keeper.turn <- struct{}{}:
-		defer func() { <-s.keeper.turn }()
+	case s.keeper.working <- struct{}{}:
+		defer s.keeper.working.Unlock()
 		if err := ctx.Err(); err != nil {
 			return err
 		}

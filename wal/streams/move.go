@@ -102,7 +102,7 @@ func (m *mover) move(ctx context.Context, st *Stream, lsn LSN, p place) error {
 	return m.flush(ctx)
 }
 
-// takesForLost reports whether the set gives up a record whose read has failed with err. The caller has the keeper's turn.
+// takesForLost reports whether the set gives up a record whose read has failed with err. Requires keeper.working.
 func (s *Set) takesForLost(err error) bool {
 	return errors.Is(err, wal.ErrCorrupt) || s.keeper.givesUp && errors.Is(err, wal.ErrUnreadable)
 }

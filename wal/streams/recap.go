@@ -73,7 +73,7 @@ const (
 var pad [4 << 10]byte
 
 // recap writes recaps of all applied ops. The last one makes start the start of the set. The caller
-// has the keeper's turn.
+// holds keeper.working.
 func (s *Set) recap(ctx context.Context, start LSN, kept bool) error {
 	s.lock()
 	left, end, written := s.journal.applied, s.mu.applied+1, s.mu.written

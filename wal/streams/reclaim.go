@@ -65,7 +65,7 @@ func (s *Set) Rewrite(ctx context.Context) error {
 	})
 }
 
-// onDemand does work for a caller, with the keeper's turn.
+// onDemand does work for a caller, while it holds keeper.working.
 func (s *Set) onDemand(ctx context.Context, work func(context.Context) error) error {
 	if s.readOnly {
 		return wal.ErrReadOnly
@@ -76,7 +76,7 @@ func (s *Set) onDemand(ctx context.Context, work func(context.Context) error) er
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.keeper.ctx, cancel)()
-	err := s.withTurn(ctx, func(ctx context.Context) error {
+	err := s.withWorking(ctx, func(ctx context.Context) error {
 		s.settle(s.newest())
 		s.keeper.givesUp = s.options.AcceptLoss
 		s.retryStuck(0)

@@ -87,7 +87,7 @@ func (s *Set) oldestStuck() (located, error) {
 }
 
 // retryStuck forgets the stuck records once they are dropped, or the oldest one can be read or given up. The pause between two
-// reads of that record doubles, up to most. The caller has the keeper's turn.
+// reads of that record doubles, up to most. Requires keeper.working.
 func (s *Set) retryStuck(most time.Duration) {
 	s.mu.Lock()
 	k := s.mu.stuck

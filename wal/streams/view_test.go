@@ -148,7 +148,7 @@ func TestLoopOfAReadOnlySetEndsAfterARestore(t *testing.T) {
 		w.add("gone")
 		v := w.viewer()
 		rest, gone := v.loop("a"), v.add("gone")
-		<-w.keeper.turn
+		<-w.keeper.working
 		w.replaceBy("copy")
 		w = w.on(w.disk)
 		w.add("a", "x", "y")

@@ -34,13 +34,13 @@ type Disk struct {
 
 	appending sync.Mutex // held while an append finds the end of the file and writes there
 
-	turn struct {
+	mu struct {
 		sync.Mutex // held during a call that changes something
 		onChange   func(Call)
 		left       int // changing calls until the process ends; negative: no limit
 	}
 
-	killed atomic.Bool // set under turn, and never cleared
+	killed atomic.Bool // set under mu, and never cleared
 
 	syncTime   atomic.Int64 // nanoseconds
 	quickSyncs atomic.Bool  // syncTime has no effect: see saveWatcher
@@ -61,7 +61,7 @@ func newDisk(core *memfs.Crash, sector int) *Disk {
 	d.faulty = memfs.NewFaulty(core)
 	d.trace = memfs.NewTrace(d.faulty)
 	d.fs = vfs.Wrap(d.trace, d.handle)
-	d.turn.left = -1
+	d.mu.left = -1
 	return d
 }
 
@@ -80,9 +80,9 @@ func (d *Disk) FS() wal.FS { return d.fs }
 // not overlap. fn must not change the file system, wait for a goroutine that does, or call
 // OnChange, Kill or KillAt: that deadlocks.
 func (d *Disk) OnChange(fn func(Call)) {
-	d.turn.Lock()
-	defer d.turn.Unlock()
-	d.turn.onChange = fn
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.onChange = fn
 }
 
 // State returns everything that a power loss now may leave. Later calls do not change it. It
@@ -99,8 +99,8 @@ func (d *Disk) State() *State { return &State{vfs: d.core.State(), sector: d.sec
 // A log that was open on d keeps its goroutines until it is closed. That Close returns an
 // error.
 func (d *Disk) Kill() *Disk {
-	d.turn.Lock()
-	defer d.turn.Unlock()
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	d.end()
 	return newDisk(d.core, d.sector)
 }
@@ -109,15 +109,15 @@ func (d *Disk) Kill() *Disk {
 // the one after it if n is 1. A negative n cancels that. Call Kill afterwards for the file
 // system of the next process.
 func (d *Disk) KillAt(n int) {
-	d.turn.Lock()
-	defer d.turn.Unlock()
-	d.turn.left = n
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.left = n
 }
 
 // Killed reports whether the process has ended.
 func (d *Disk) Killed() bool { return d.killed.Load() }
 
-// end ends the process. The caller holds turn.
+// end ends the process. The caller holds mu.
 func (d *Disk) end() {
 	if !d.killed.Swap(true) {
 		d.core.Kill()
@@ -161,8 +161,8 @@ func (d *Disk) handle(c vfs.Call, do func(int) (int, error)) (int, error) {
 	if !c.Op.Mutates() && c.Op != vfs.Lock { // Lock may create a file
 		return d.perform(c, do)
 	}
-	d.turn.Lock()
-	defer d.turn.Unlock()
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	if call := callOf(c); call.Changes() {
 		d.before(call)
 	}
@@ -173,20 +173,20 @@ func (d *Disk) handle(c vfs.Call, do func(int) (int, error)) (int, error) {
 	return n, err
 }
 
-// before ends the process if it is time, or else calls onChange. The caller holds turn.
+// before ends the process if it is time, or else calls onChange. The caller holds mu.
 func (d *Disk) before(c Call) {
 	if d.Killed() {
 		return
 	}
-	if d.turn.left == 0 {
+	if d.mu.left == 0 {
 		d.end()
 		return
 	}
-	if d.turn.left > 0 {
-		d.turn.left--
+	if d.mu.left > 0 {
+		d.mu.left--
 	}
-	if d.turn.onChange != nil {
-		d.turn.onChange(c)
+	if d.mu.onChange != nil {
+		d.mu.onChange(c)
 	}
 }
 

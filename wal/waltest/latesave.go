@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/chansync"
 	"github.com/tidemark/tidemark/wal/internal/savewatch"
 )
 
@@ -20,8 +21,8 @@ type saveWatcher struct {
 	writes *Writes
 	engine family // has the goroutines of Open and Work
 
-	lock    chan struct{} // held during a hook; not a mutex, so that time passes in a bubble
-	release func()        // runs the function of the extra save; nil: none is held back
+	lock    chansync.Mutex // held during a hook
+	release func()         // runs the function of the extra save; nil: none is held back
 	seen    watchedRun
 }
 
@@ -42,24 +43,20 @@ type extraSave struct {
 
 // watchSaves gives the machines on d a saveWatcher.
 func watchSaves(d *Disk, w *Writes, p plan) *saveWatcher {
-	s := &saveWatcher{plan: p, disk: d, writes: w, engine: thisFamily(), lock: make(chan struct{}, 1)}
+	s := &saveWatcher{plan: p, disk: d, writes: w, engine: thisFamily(), lock: chansync.NewMutex()}
 	d.fs = savewatch.With(d.fs, s)
 	return s
 }
 
-func (s *saveWatcher) enter() { s.lock <- struct{}{} }
-
-func (s *saveWatcher) leave() { <-s.lock }
-
 func (s *saveWatcher) result() watchedRun {
-	s.enter()
-	defer s.leave()
+	s.lock.Lock()
+	defer s.lock.Unlock()
 	return s.seen
 }
 
 func (s *saveWatcher) now() moment {
-	s.disk.turn.Lock()
-	defer s.disk.turn.Unlock()
+	s.disk.mu.Lock()
+	defer s.disk.mu.Unlock()
 	return moment{state: s.disk.core.State(), history: s.writes.history()}
 }
 
@@ -84,8 +81,8 @@ func (s *saveWatcher) hold(finish func()) {
 	}
 	go func() {
 		s.engine.await(released)
-		s.enter()
-		defer s.leave()
+		s.lock.Lock()
+		defer s.lock.Unlock()
 		s.finishExtra()
 	}()
 }
@@ -112,8 +109,8 @@ type watchedMachine struct {
 }
 
 func (m *watchedMachine) BeforeBatch(lsn wal.LSN) {
-	m.enter()
-	defer m.leave()
+	m.lock.Lock()
+	defer m.lock.Unlock()
 	m.seen.batches++
 	m.disk.quickSyncs.Store(true) // a flush that sleeps would count as one that waits
 	switch {
@@ -179,8 +176,8 @@ func (m *watchedMachine) Apply(apply func()) {
 		apply()
 		return
 	}
-	m.enter()
-	defer m.leave()
+	m.lock.Lock()
+	defer m.lock.Unlock()
 	if m.release == nil {
 		apply()
 	} else {
@@ -200,8 +197,8 @@ func (m *watchedMachine) Apply(apply func()) {
 }
 
 func (m *watchedMachine) Freeze(lsn wal.LSN) func(io.Writer) error {
-	m.enter()
-	defer m.leave()
+	m.lock.Lock()
+	defer m.lock.Unlock()
 	m.finishExtra()
 	var snapshot bytes.Buffer
 	var err error
@@ -218,8 +215,8 @@ func (m *watchedMachine) Freeze(lsn wal.LSN) func(io.Writer) error {
 }
 
 func (m *watchedMachine) Close() {
-	m.enter()
-	defer m.leave()
+	m.lock.Lock()
+	defer m.lock.Unlock()
 	m.finishExtra()
 }
 

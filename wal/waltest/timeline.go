@@ -29,7 +29,7 @@ type moment struct {
 	stack   []uintptr
 }
 
-// record adds a moment before each change of d, and a last one in stop. Until then the turn of d
+// record adds a moment before each change of d, and a last one in stop. Until then d.mu
 // guards the moments.
 func (tl *timeline) record(d *Disk, w *Writes) (stop func()) {
 	d.OnChange(func(c Call) {
@@ -39,9 +39,9 @@ func (tl *timeline) record(d *Disk, w *Writes) (stop func()) {
 		tl.moments = append(tl.moments, moment{d.core.State(), w.history(), c, stack})
 	})
 	return func() {
-		d.turn.Lock()
-		defer d.turn.Unlock()
-		d.turn.onChange = nil
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.mu.onChange = nil
 		tl.moments = append(tl.moments, moment{state: d.core.State(), history: w.history()})
 	}
 }

@@ -77,7 +77,7 @@ func (t *trouble) arm(d *Disk, w *Writes, moment int) {
 			d.SetLimit(max(1, d.Used()))
 		case killed:
 			w.end()
-			d.end() // a call that changes the disk holds the turn
+			d.end() // a call that changes the disk holds mu
 			return memfs.Fault{Err: fs.ErrClosed}, true
 		}
 		return memfs.Fault{}, false

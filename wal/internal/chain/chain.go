@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/internal/chansync"
 )
 
 // LSN is the number of a record.
@@ -35,8 +36,8 @@ type Chain struct {
 	log     atomic.Pointer[segment.LogID] // of the segments; nil before Show
 	closed  atomic.Bool
 	Rewinds Rewinds
-	News    Signal        // fires after each change
-	Heads   atomic.Uint64 // counts the segments whose head LoadHead has read from the file
+	News    chansync.Signal // fires after each change
+	Heads   atomic.Uint64   // counts the segments whose head LoadHead has read from the file
 
 	// FrontWrites counts the beginning and the end of each write of the file FRONT. So it is odd
 	// while FRONT is written.
