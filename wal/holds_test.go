@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/internal/holdsfile"
 )
 
 // published returns the file HOLDS, or nil if there is none.
@@ -43,7 +44,7 @@ func TestLogPublishesTheHoldsThatKeepRecords(t *testing.T) {
 		a.Move(15)
 		l.truncateFront(60)
 		require.Equal(t, LSN(50), l.published().Asked, "not written again so soon")
-		pass(holdsEvery)
+		pass(holdsfile.Every)
 		l.truncateFront(60)
 		require.Equal(t, []LSN{60, 15, 20}, []LSN{l.published().Asked, l.published().List[0].LSN, l.published().List[1].LSN})
 		a.Release()

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/commit"
+	"github.com/tidemark/tidemark/wal/internal/holdsfile"
 	"github.com/tidemark/tidemark/wal/internal/redo"
 	"github.com/tidemark/tidemark/wal/internal/source"
 	"github.com/tidemark/tidemark/wal/internal/tail"
@@ -62,6 +63,7 @@ type openLog struct {
 	line  *commit.Line
 	tail  *tail.Tail // belongs to line until Close
 	lock  vfs.LockedDir
+	holds *holdsfile.File
 	scrub *scrubber
 	disk  *vfs.Watched // is lock
 	stuck *hookRunner  // calls Hooks.Stuck
@@ -72,9 +74,6 @@ type openLog struct {
 	tap       // for package archive
 	lender    // for the owners in package kind
 	attendant // for the server
-
-	background func(f func()) // runs f on a goroutine
-	holdsFile  holdsFile
 
 	copying  copying
 	hooks    *hookRunner
@@ -179,7 +178,7 @@ func (l *Log) Close() error {
 		l.copying.begin <- struct{}{} // as above
 		l.chain.Close()
 		l.scrub.end()
-		l.closeHolds()
+		l.holds.Close()
 		if err := errors.Join(l.tail.Close(), l.lock.Close()); l.closeErr == nil {
 			l.closeErr = err
 		}

@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
-	"math"
 	"path/filepath"
 	"slices"
 	"time"
@@ -22,6 +21,7 @@ import (
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/commit"
+	"github.com/tidemark/tidemark/wal/internal/holdsfile"
 	"github.com/tidemark/tidemark/wal/internal/source"
 	"github.com/tidemark/tidemark/wal/internal/supply"
 	"github.com/tidemark/tidemark/wal/internal/tail"
@@ -190,6 +190,7 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	}
 	l.line = commit.New(commit.Config{Relaxed: relaxed, SyncAfter: syncAfter(o), Logger: l.logger, Path: dir, NoGather: o.gatherOff,
 		Events: commit.Events{NoSpace: l.hooks.noSpace, Failed: l.hooks.failed, Turn: l.stats.add}}, l.chain, l.tail)
+	l.holds = holdsfile.New(lock, dir, l.chain, l.line, o.background)
 	if err := l.cover(o.CoveredLSN); err != nil {
 		_, _ = l.line.Close(), l.tail.Close() // err is the cause
 		return nil, err
@@ -306,9 +307,6 @@ func newLog(dir string, o Options) *Log {
 	l := new(Log)
 	l.openLog = &openLog{fs: o.FS, dir: dir, limits: o.limits(), codec: o.codec(),
 		hooks: newHookRunner(o.Hooks), stats: new(statistics), chain: chain.New(o.FS, dir), copying: newCopying(), closed: make(chan struct{})}
-	if l.background = o.background; l.background == nil {
-		l.background = func(f func()) { go f() }
-	}
 	l.chain.PassDamage = o.PassDamage
 	l.chain.Indexes.Most = cmp.Or(o.IndexMemory, l.chain.Indexes.Most)
 	var await *chain.Keep
@@ -320,7 +318,11 @@ func newLog(dir string, o Options) *Log {
 	l.attendant = func() { l.line.Attend() }
 	l.tap = func() *source.Log {
 		return &source.Log{FS: l.fs, Dir: dir, Codec: l.codec, Chain: l.chain, Line: l.line, Viewer: l.viewer, Await: await, Owned: owned,
-			Swept: func() { l.heldFrom(math.MaxUint64) },
+			Swept: func() {
+				if l.holds != nil {
+					l.holds.Released()
+				}
+			},
 			Begin: l.begin, BeginPrefixed: l.beginPrefixed, SetMetaAside: l.setMetaAside}
 	}
 	l.logger = slog.New(slog.DiscardHandler)

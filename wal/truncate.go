@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/tidemark/tidemark/wal/internal/commit"
@@ -48,7 +47,7 @@ func (l *Log) TruncateFront(first LSN) error {
 	}
 	err := l.line.TruncateFront(first)
 	if err == nil {
-		l.truncatedFront(first)
+		l.holds.Truncated(first)
 	}
 	return err
 }
@@ -116,7 +115,7 @@ func (l *Log) Reset(next LSN) error {
 	}
 	err := l.line.Reset(next)
 	if err == nil {
-		l.heldFrom(math.MaxUint64)
+		l.holds.Released()
 	}
 	return err
 }
@@ -169,11 +168,11 @@ func (l *Log) Holds() []HoldInfo {
 // lower than that of the hold, Move does nothing.
 func (h *Hold) Move(lsn LSN) {
 	h.hold.Move(lsn)
-	h.log.heldFrom(lsn)
+	h.log.holds.Moved(lsn)
 }
 
 // Release ends the hold. It drops no record. Further calls do nothing.
 func (h *Hold) Release() {
 	h.hold.Release()
-	h.log.heldFrom(math.MaxUint64)
+	h.log.holds.Released()
 }
