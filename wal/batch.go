@@ -71,7 +71,7 @@ func (b *Batch) TruncateAll(next LSN) { b.batch.Reset, b.restarts = next, true }
 
 // UseKeptSpace lets the batch take the space of Options.KeepFree, although it has records. It is
 // for records that help to free space, such as a note that other records are dead.
-func (b *Batch) UseKeptSpace() { b.batch.Kept = true }
+func (b *Batch) UseKeptSpace() { b.batch.UsesKeptSpace = true }
 
 // Len returns the number of records in b.
 func (b *Batch) Len() int { return b.batch.Records }

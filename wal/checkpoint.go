@@ -129,8 +129,8 @@ func (l *Log) copyTo(dir string, s Sidecar) (last LSN, err error) {
 	src := copier.Source{FS: l.fs, Dir: l.dir, Image: l.imageBeside, Live: true, Sidecar: copier.Sidecar(s), Codec: l.codec,
 		Stopped: l.copying.stopped, Logger: l.logger}
 	if l.viewer == nil {
-		endKeep := l.tail.Supply().Keep()
-		defer endKeep()
+		resume := l.tail.Supply().PauseRemovals()
+		defer resume()
 		src.Image, src.Live = l.image, false
 	}
 	return copier.Write(src, lock, dir)

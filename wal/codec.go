@@ -163,7 +163,7 @@ func (l *Log) encode(e commit.Entry, drafts *codec.Buffer) (b commit.Batch) {
 	plain := codec.Borrow() // a copy, so that the data of a log without a codec does not escape to the heap
 	defer plain.Return()
 	if from := e.Batch; from != nil {
-		b = commit.Batch{Records: from.Records, Kept: from.Kept, TruncateBack: from.TruncateBack, Back: from.Back, Reset: from.Reset}
+		b = commit.Batch{Records: from.Records, UsesKeptSpace: from.UsesKeptSpace, TruncateBack: from.TruncateBack, Back: from.Back, Reset: from.Reset}
 		for rest := from.Drafts; len(rest) > 0; rest = rest[segment.FrameSize(len(plain.B)):] {
 			plain.B = append(plain.B[:0], segment.DraftData(rest)...)
 			add(plain.B)

@@ -309,9 +309,9 @@ func newLog(dir string, o Options) *Log {
 		hooks: newHookRunner(o.Hooks), stats: new(statistics), chain: chain.New(o.FS, dir), copying: newCopying(), closed: make(chan struct{})}
 	l.chain.PassDamage = o.PassDamage
 	l.chain.Indexes.Most = cmp.Or(o.IndexMemory, l.chain.Indexes.Most)
-	var await *chain.Keep
+	var await *chain.SegmentHold
 	if o.AwaitArchive {
-		await = l.chain.Keeps.Add(0)
+		await = l.chain.Holds.Add(0)
 	}
 	owned := !o.ReadOnly && owner.Granted(&o.ownerPass) != 0
 	l.lender = func(refusal error) *Log { return &Log{l.openLog, cmp.Or(l.refusal, refusal)} }

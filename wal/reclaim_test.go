@@ -90,11 +90,11 @@ func TestReclaimKeepsHeldRecords(t *testing.T) {
 
 func TestReclaimKeepsWhatAnArchiveLacks(t *testing.T) {
 	eachRun(t, Options{}, func(t *testing.T, l *testLog) {
-		oldest, keep := l.Segments()[0].ID, l.chain.Keeps.Add(0)
+		oldest, keep := l.Segments()[0].ID, l.chain.Holds.Add(0)
 		l.truncateFront(31)
 		l.reclaim()
 		require.Equal(t, oldest, l.Segments()[0].ID)
-		l.chain.Keeps.Remove(keep)
+		l.chain.Holds.Remove(keep)
 		l.reclaim()
 		l.settle() // the file HOLDS goes in the background
 		l.takesAtMost(emptied)
@@ -191,7 +191,7 @@ func TestReclaimMakesNoNewKeyNeeded(t *testing.T) {
 
 func TestReclaimDoesNotWaitForACheckpoint(t *testing.T) {
 	l := open(t, Options{FS: memfs.NewMem()}).append("one")
-	end := l.tail.Supply().Keep()
+	end := l.tail.Supply().PauseRemovals()
 	defer end()
 	l.truncateFront(2)
 	l.reclaim()

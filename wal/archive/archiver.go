@@ -61,7 +61,7 @@ type Archiver struct {
 	// Set by Start, then read-only.
 	log       *source.Log
 	opts      Options
-	keep      *chain.Keep
+	keep      *chain.SegmentHold
 	pieceSize int64
 	kick      chan struct{}           // holds one: a Wait wants a round now
 	running   context.Context         // ends when the Archiver stops, with the reason as its cause
@@ -102,8 +102,8 @@ func start(log *wal.Log, store Store, opts *Options, host string, pieceSize int6
 	}
 	a := &Archiver{log: source.Of(log), pieceSize: pieceSize, kick: make(chan struct{}, 1), writing: chansync.NewMutex(), snapshots: chansync.NewMutex()}
 	o.Interval, o.Logger = cmp.Or(o.Interval, time.Second), cmp.Or(o.Logger, slog.Default()).With("wal", a.log.Dir)
-	a.opts, a.keep = o, a.log.Chain.Keeps.Add(o.MaxHeld)
-	a.log.Chain.Keeps.Remove(a.log.Await)
+	a.opts, a.keep = o, a.log.Chain.Holds.Add(o.MaxHeld)
+	a.log.Chain.Holds.Remove(a.log.Await)
 	a.writer.store, a.writer.place = timed{Store: store}, fmt.Sprintf("%.64s:%.200s, process ", host, a.log.Dir)
 	a.writer.inside, a.progress.current = a.log.Line != nil, time.Now()
 	a.writer.mustExist = o.MustExist
@@ -289,6 +289,6 @@ func (a *Archiver) endKeepLater() {
 
 // endKeep lets the log drop the segments that the archive lacks.
 func (a *Archiver) endKeep() {
-	a.log.Chain.Keeps.Remove(a.keep)
+	a.log.Chain.Holds.Remove(a.keep)
 	a.log.Swept()
 }

@@ -64,11 +64,11 @@ func (j *Journal) checkpointInBackground() {
 	j.mu.Lock()
 	failed := j.mu.failed
 	j.mu.timer, j.mu.pause = nil, min(max(minPause, pauseFactor*time.Since(began)), maxPause)
-	if len(j.mu.dirty) > 0 || err != nil && j.mu.kept.isEmpty() {
+	if len(j.mu.dirty) > 0 || err != nil && j.mu.owed.isEmpty() {
 		j.plan()
 	}
 	j.mu.Unlock()
-	if failed != nil && before == nil { // keep logs the kept records
+	if failed != nil && before == nil { // owe logs the owed records
 		j.options.Logger.Warn("journal: a checkpoint has failed; the records stay in the journal", "err", failed)
 	}
 	if err == nil && j.bytes.Load() >= checkpointBytes {
@@ -96,9 +96,9 @@ func (j *Journal) checkpoint() error {
 	j.mu.Unlock()
 
 	err := inParallel(dirty, checkpointWorkers, (*file).checkpoint)
-	failed := err // without the kept records: Err reports those only until Drop gives them up
+	failed := err // without the owed records: Err reports those only until Drop gives them up
 	j.mu.Lock()
-	err = cmp.Or(j.mu.kept.firstError(), err)
+	err = cmp.Or(j.mu.owed.firstError(), err)
 	j.mu.Unlock()
 	if err == nil && end > j.log.FirstLSN() {
 		if err = j.log.TruncateFront(end); err == nil {

@@ -280,7 +280,7 @@ func TestDropFreesThePlaceOfOneLogAndKeepsTheOthers(t *testing.T) {
 		require.NoError(t, errors.Join(r.disk.RemoveAll(logDir(0)), r.disk.RemoveAll(logDir(1))))
 		r.start()
 		require.NoError(t, r.Drop(logDir(0)))
-		require.Empty(t, r.keptBelow(logDir(0)))
+		require.Empty(t, r.owedBelow(logDir(0)))
 		r.fill(0, "c")
 		r.refuses(r.FS(), logDir(1), fs.ErrNotExist, "Put the log back")
 		require.NoError(t, r.Drop(logDir(1)))
@@ -363,7 +363,7 @@ func BenchmarkDropOfMissingLogs(b *testing.B) {
 			defer j.Close()
 			for b.Loop() {
 				for n := range logs {
-					j.keep(target{Name: fmt.Sprintf("logs/%d/1.seg", n), Salt: uint64(n)}, fs.ErrNotExist)
+					j.owe(target{Name: fmt.Sprintf("logs/%d/1.seg", n), Salt: uint64(n)}, fs.ErrNotExist)
 				}
 				for n := range logs {
 					require.NoError(b, j.Drop(logDir(n)))

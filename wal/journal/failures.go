@@ -74,7 +74,7 @@ func (f *file) noteCheckpoint(err error) {
 	lacksDescriptor := errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 	switch {
 	case f.failed != nil:
-		if isFirst := f.dir.noteFailure(logFailure{err: f.failed, lasts: true}); isFirst { // otherwise keep has logged it
+		if isFirst := f.dir.noteFailure(logFailure{err: f.failed, lasts: true}); isFirst { // otherwise owe has logged it
 			f.dir.journal.options.Logger.Error("journal: a segment cannot be written", "err", f.failed)
 		}
 	case err == nil:

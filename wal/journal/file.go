@@ -239,8 +239,8 @@ func (f *file) fail(err error) error {
 	}
 	f.failed = &vfs.WriteBackError{Err: err}
 	if f.isLive() {
-		f.dir.journal.keep(f.target, err)
-		f.dir.noteFailure(logFailure{err: cmp.Or(f.dir.journal.whyKept(f.target), err), lasts: true})
+		f.dir.journal.owe(f.target, err)
+		f.dir.noteFailure(logFailure{err: cmp.Or(f.dir.journal.whyOwed(f.target), err), lasts: true})
 	}
 	return f.failed
 }
@@ -400,7 +400,7 @@ func (f *file) Close() error {
 	if f.failed != nil {
 		err = nil // the log has got the error, or the journal keeps the records
 	} else if err != nil && f.isLive() {
-		f.dir.journal.keep(f.target, err)
+		f.dir.journal.owe(f.target, err)
 	}
 	if f.buffered {
 		f.dir.noteIncomplete(f.name, errors.Join(f.failed, err))

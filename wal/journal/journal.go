@@ -115,7 +115,7 @@ type Journal struct {
 		lead    int        // by so many
 
 		dirty  []*file       // the next checkpoint syncs them
-		kept   kept          // segments that could not be written, and have records
+		owed   owed          // segments that could not be written, and have records
 		timer  *time.Timer   // starts the next checkpoint; nil: none is planned
 		pause  time.Duration // before the next checkpoint
 		failed error         // of the last checkpoint
@@ -155,7 +155,7 @@ func open(root string, o Options) (j *Journal, err error) {
 	if j.root, err = o.FS.Abs(root); err != nil {
 		return nil, err
 	}
-	j.mu.kept = newKept(j.root)
+	j.mu.owed = newOwed(j.root)
 	j.mu.failedLogs = map[string]logFailure{}
 	if !o.MustExist && !o.AcceptLoss {
 		if err := checkNew(o.FS, j.root); err != nil {
@@ -210,7 +210,7 @@ func (j *Journal) Err() error {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return cmp.Or(j.mu.kept.firstError(), j.mu.failed)
+	return cmp.Or(j.mu.owed.firstError(), j.mu.failed)
 }
 
 // Close empties the journal, and unlocks the root. Close the logs first. After an error, the journal

@@ -60,7 +60,7 @@ func (j *Journal) admit(lock vfs.LockedDir, dir, mark string) error {
 // unmark removes the mark of the closed log with that name, unless the journal keeps records for it. It
 // reports whether it has.
 func (j *Journal) unmark(dir, name string) bool {
-	return len(j.keptBelow(dir)) == 0 && j.files.Remove(filepath.Join(dir, j.place.Mark(name))) == nil
+	return len(j.owedBelow(dir)) == 0 && j.files.Remove(filepath.Join(dir, j.place.Mark(name))) == nil
 }
 
 // renewMarks ends Open. It removes the marks that a crash has left, since the replay has made those logs

@@ -92,7 +92,7 @@ func (o *Outside) Drop(dir string) (dropped bool, err error) {
 	if err != nil {
 		return dropped, err
 	}
-	dropped = dropped || len(j.keptBelow(dir)) > 0
+	dropped = dropped || len(j.owedBelow(dir)) > 0
 	err = j.Drop(dir)
 	_ = j.Close() // Drop is durable, and the records of other logs may stay
 	return dropped, err
@@ -135,7 +135,7 @@ func (o outsideFS) Lock(name string) (vfs.LockedDir, error) {
 		return nil, err
 	}
 	var dir vfs.LockedDir
-	err = j.checkNotKept(path)
+	err = j.checkNotOwed(path)
 	if err == nil {
 		dir, err = lockWhole(base, name)
 	}

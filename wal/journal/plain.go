@@ -36,7 +36,7 @@ func (p plainFS) Lock(name string) (vfs.LockedDir, error) {
 func (p plainFS) isFree(dir string) bool {
 	return !vfs.HasFile(p.FS, filepath.Join(dir, segment.FrontName)) &&
 		slices.Equal(redo.Roots(p.FS, dir), []string{p.journal.root}) &&
-		len(p.journal.keptBelow(dir)) == 0 &&
+		len(p.journal.owedBelow(dir)) == 0 &&
 		!p.journal.isClosed()
 }
 

@@ -39,7 +39,7 @@ func (j *Journal) replay() error {
 		if err := j.rewrite(t, writes.To(t)); vfs.IsFull(err) {
 			return fmt.Errorf("%w: replay: %w", wal.ErrNoSpace, err)
 		} else if err != nil {
-			j.keep(t, err)
+			j.owe(t, err)
 		}
 		return nil
 	})
@@ -48,7 +48,7 @@ func (j *Journal) replay() error {
 	}
 	j.options.Logger.Info("journal: replayed", "records", end-j.log.FirstLSN(), "segments", len(targets))
 
-	if j.mu.kept.isEmpty() {
+	if j.mu.owed.isEmpty() {
 		return j.log.TruncateFront(end)
 	}
 	j.bytes.Add(writes.Bytes)
@@ -59,7 +59,7 @@ func (j *Journal) replay() error {
 // write from now on.
 func (j *Journal) cancelReplayed(targets []target) error {
 	return inParallel(targets, cap(j.calls), func(t target) (err error) {
-		if j.mu.kept.why[t] == nil {
+		if j.mu.owed.why[t] == nil {
 			_, err = j.append(t.Record(redo.KindCancel), nil)
 		}
 		return err

@@ -72,7 +72,7 @@ func (t *tree) Lock(name string) (vfs.LockedDir, error) {
 	}
 	d := &directory{tree: &tree{vfs.Journaled{FS: j.files}, j}, path: path, realPath: vfs.RealPath(t, path), name: j.place.Names(t, path)[0],
 		lockName: name, creating: chansync.NewMutex()}
-	if err := j.checkNotKept(path); err != nil {
+	if err := j.checkNotOwed(path); err != nil {
 		return nil, err
 	}
 	keeps, err := d.register()

@@ -212,7 +212,7 @@ func (d *disk) saveInRelief(m *core, cause error) error {
 // find out if the space is enough. Requires mu.
 func (d *disk) relieve() {
 	defer d.reliefs.Add(1)
-	d.reserve.log.Chain.Keeps.RemoveLapsing()
+	d.reserve.log.Chain.Holds.RemoveLapsing()
 	machines := slices.SortedFunc(maps.Keys(d.shares), func(a, b *core) int { return strings.Compare(a.name, b.name) })
 	for _, m := range machines {
 		m.pause()

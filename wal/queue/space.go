@@ -59,7 +59,7 @@ func (q *Queue) makeSpace(ctx context.Context) error {
 		return err
 	}
 	defer q.saving.Unlock()
-	q.inside.Chain.Keeps.RemoveLapsing()
+	q.inside.Chain.Holds.RemoveLapsing()
 	front := q.front()
 	// If the save fails, a crash only forgets counts. The next write tells whether the truncation has helped.
 	_ = q.save(anywhere)

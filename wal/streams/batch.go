@@ -222,7 +222,7 @@ func (s *Set) submitAndWait(parts []*Part, granted owner.Kinds, durable bool) er
 			err = p.waitVisible()
 		}
 		if p.drops {
-			ring(s.keeper.news)
+			ring(s.cleaner.news)
 			s.declareIfWhole()
 		}
 		if !errors.Is(err, wal.ErrNoSpace) || errors.Is(err, wal.ErrUnknownOutcome) || attempts == most || slices.ContainsFunc(parts, (*Part).grows) {

@@ -39,7 +39,7 @@ func TestOpenReadsLittleOfTheData(t *testing.T) {
 func TestReplayIsNoLongerThanTheLiveRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, wal.Options{SegmentSize: 16 << 20, FirstSegmentSize: 16 << 20})
-		replayed := func(w *world) LSN { return w.log.LastLSN() - w.keeper.root.Start }
+		replayed := func(w *world) LSN { return w.log.LastLSN() - w.cleaner.root.Start }
 		for range 70 {
 			w.ok(w.fill("a", 1000, 1).Reset(1))
 			synctest.Wait()
@@ -57,7 +57,7 @@ func TestLargeSegmentsNeedFewerIndexes(t *testing.T) {
 		w.byHand()
 		w.fill("a", 40_000, 1)
 		w.ok(w.work(never))
-		require.Equal(t, indexed, w.keeper.root.Start > 1, "an index with segments of %d bytes", segment)
+		require.Equal(t, indexed, w.cleaner.root.Start > 1, "an index with segments of %d bytes", segment)
 	}
 }
 

@@ -24,11 +24,11 @@ func (w *world) history() string {
 	w.compact()
 	b, c := w.add("b", "<b1>", "<b2>"), w.add("c", "<c1>")
 	w.ok(errors.Join(a.TruncateFront(2), b.TruncateBack(1), a.SetMeta([]byte("vote"))))
-	w.ok(w.recap(never, w.keeper.root.Start, false))
+	w.ok(w.recap(never, w.cleaner.root.Start, false))
 	w.ok(errors.Join(c.Delete(), w.add("d", "<d1>").Reset(5), w.add("b", "<B2>", "<B3>").TruncateBack(2)))
-	w.ok(w.recap(never, w.keeper.root.Start, false))
+	w.ok(w.recap(never, w.cleaner.root.Start, false))
 	w.add("a", "<a4>")
-	w.keeper.cancel() // so that it moves nothing before Close
+	w.cleaner.cancel() // so that it moves nothing before Close
 	resume()
 	return w.text()
 }
@@ -110,7 +110,7 @@ func TestDamageToAnyPageLeavesACopyOfEachChange(t *testing.T) {
 		w.ok(w.fill(fmt.Sprint("s", i), 30, 100).TruncateBack(20))
 		w.ok(w.recap(never, 1, false))
 	}
-	w.keeper.cancel()
+	w.cleaner.cancel()
 	resume()
 	shape := func(w *world) string { return regexp.MustCompile(` s\d#\d+;| !`).ReplaceAllString(w.text(), " .") }
 	want := shape(w)

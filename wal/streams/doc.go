@@ -86,7 +86,7 @@
 //	cancel.go   lets a context end the wait for that order
 //	durable.go  DurableLSN
 //	table.go    the visible state, and how each op changes it; places.go has the positions
-//	keeper.go   the background work: recap.go, index.go and reclaim.go
+//	cleaner.go   the background work: recap.go, index.go and reclaim.go
 //	pace.go     lets that work share the syncs of busy callers
 //	census.go   chooses the segments to drop; move.go copies their live records
 //	givenup.go  the damaged records that could not be moved

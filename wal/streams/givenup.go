@@ -76,17 +76,17 @@ func (s *Set) oldestGivenUp() LSN {
 	return s.mu.givenUp[0].pos
 }
 
-// declareGivenUp brings Root.Lost up to date. Requires keeper.working.
+// declareGivenUp brings Root.Lost up to date. Requires cleaner.working.
 func (s *Set) declareGivenUp(ctx context.Context) error {
-	if s.oldestGivenUp() == s.keeper.root.Lost {
+	if s.oldestGivenUp() == s.cleaner.root.Lost {
 		return nil
 	}
-	return s.recap(ctx, s.keeper.root.Start, true)
+	return s.recap(ctx, s.cleaner.root.Start, true)
 }
 
 // declareIfWhole lets copies succeed as soon as a truncation has dropped the last such record.
 func (s *Set) declareIfWhole() {
 	if streamop.LostBelow(s.log.Meta(), s.log.FirstLSN()) != 0 && s.oldestGivenUp() == 0 {
-		_ = s.withWorking(s.keeper.ctx, s.declareGivenUp) // the next background work tries again
+		_ = s.withWorking(s.cleaner.ctx, s.declareGivenUp) // the next background work tries again
 	}
 }

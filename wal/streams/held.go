@@ -10,7 +10,7 @@ import (
 )
 
 // This file resumes the reclaiming that a hold or an archive has stopped. The log does not say when these
-// end, so the keeper looks.
+// end, so the cleaner looks.
 
 // A set looks so often. It drops segments at the second look that finds them free. So a program may
 // close its archiver and then the set, and the next run still has the segments that the archive lacks.
@@ -22,7 +22,7 @@ const (
 // fullFor is how long the disk counts as full after a refused change. Smaller ones may fit meanwhile.
 const fullFor = time.Minute
 
-// held is the keeper's state while the log has segments that the set has dropped.
+// held is the cleaner's state while the log has segments that the set has dropped.
 type held struct {
 	cut       LSN           // the highest position at which the set has truncated its log
 	lookEvery time.Duration // 0: nothing was held at the last census
@@ -42,9 +42,9 @@ func (s *Set) holder() string {
 	return ""
 }
 
-// noteHeld ends a census. Requires keeper.working.
+// noteHeld ends a census. Requires cleaner.working.
 func (s *Set) noteHeld() {
-	h := &s.keeper.held
+	h := &s.cleaner.held
 	h.freeSince = time.Time{}
 	first := s.log.FirstLSN()
 	switch gain := source.Of(s.log).GainAt(first); {
@@ -57,9 +57,9 @@ func (s *Set) noteHeld() {
 	}
 }
 
-// isReleased reports whether held segments have been free for long enough. Requires keeper.working.
+// isReleased reports whether held segments have been free for long enough. Requires cleaner.working.
 func (s *Set) isReleased() bool {
-	h := &s.keeper.held
+	h := &s.cleaner.held
 	if h.lookEvery == 0 || s.holder() != "" {
 		h.freeSince = time.Time{}
 		return false
@@ -70,21 +70,21 @@ func (s *Set) isReleased() bool {
 	return time.Since(h.freeSince) >= h.lookEvery
 }
 
-// refusals is Stats.NoSpace of the log, and when the keeper has first seen that value.
+// refusals is Stats.NoSpace of the log, and when the cleaner has first seen that value.
 type refusals struct {
 	count uint64
 	at    time.Time
 }
 
-// noteRefusals requires keeper.working.
-func (k *keeper) noteRefusals(count uint64) {
+// noteRefusals requires cleaner.working.
+func (k *cleaner) noteRefusals(count uint64) {
 	if last := k.refusals.Load(); count > 0 && (last == nil || count > last.count) {
 		k.refusals.Store(&refusals{count, time.Now()})
 	}
 }
 
 func (s *Set) isFull() bool {
-	last := s.keeper.refusals.Load()
+	last := s.cleaner.refusals.Load()
 	return last != nil && time.Since(last.at) < fullFor || errors.Is(s.log.Err(), wal.ErrNoSpace)
 }
 

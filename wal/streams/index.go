@@ -16,14 +16,14 @@ import (
 // indexStep returns about how many bytes of the index one append to the log has. Under a heavy load
 // the steps are larger, since each waits for the sync of a caller.
 func (s *Set) indexStep() int {
-	if s.keeper.pace.patience() > 0 {
+	if s.cleaner.pace.patience() > 0 {
 		return 128 << 10
 	}
 	return 32 << 10
 }
 
 // saveIndex writes an index, and makes its beginning the start of the set. After an error the old
-// start stays. Requires keeper.working.
+// start stays. Requires cleaner.working.
 func (s *Set) saveIndex(ctx context.Context, kept bool) error {
 	s.lock()
 	start, all := s.mu.applied+1, s.mu.all
@@ -46,7 +46,7 @@ func (s *Set) saveIndex(ctx context.Context, kept bool) error {
 	if err := s.recap(ctx, start, kept); err != nil { // the commit point
 		return err
 	}
-	s.keeper.fragile = false
+	s.cleaner.fragile = false
 	return nil
 }
 

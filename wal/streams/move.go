@@ -49,7 +49,7 @@ func (s *Set) moveBelow(ctx context.Context, cut LSN, kept bool) error {
 		s.noteStuck(m.stuck, m.cause)
 		return errStuck
 	}
-	if s.keeper.damaged.Add(m.damaged); m.damaged > 0 {
+	if s.cleaner.damaged.Add(m.damaged); m.damaged > 0 {
 		s.findGivenUp(cut)
 		s.logger.Error("streams: damaged records cannot be moved, and are lost with their segment", "records", m.damaged, "first", m.damage)
 	}
@@ -102,9 +102,9 @@ func (m *mover) move(ctx context.Context, st *Stream, lsn LSN, p place) error {
 	return m.flush(ctx)
 }
 
-// takesForLost reports whether the set gives up a record whose read has failed with err. Requires keeper.working.
+// takesForLost reports whether the set gives up a record whose read has failed with err. Requires cleaner.working.
 func (s *Set) takesForLost(err error) bool {
-	return errors.Is(err, wal.ErrCorrupt) || s.keeper.givesUp && errors.Is(err, wal.ErrUnreadable)
+	return errors.Is(err, wal.ErrCorrupt) || s.cleaner.givesUp && errors.Is(err, wal.ErrUnreadable)
 }
 
 func (m *mover) flush(ctx context.Context) error {
@@ -113,8 +113,8 @@ func (m *mover) flush(ctx context.Context) error {
 	if err := s.flush(ctx, &m.ops, m.kept); err != nil {
 		return err
 	}
-	s.keeper.moved.Add(uint64(records))
-	s.keeper.movedBytes.Add(uint64(bytes))
+	s.cleaner.moved.Add(uint64(records))
+	s.cleaner.movedBytes.Add(uint64(bytes))
 	m.pace()
 	return nil
 }

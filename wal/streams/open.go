@@ -75,13 +75,13 @@ func open(dir string, o Options) (s *Set, err error) {
 	s.options.Log.SegmentSize, s.options.Log.MaxRecordSize, s.options.Log.KeepFree = s.sizes.segment, int(s.sizes.record), s.sizes.keepFree
 	s.close = sync.OnceValue(s.shutDown)
 	s.orderGate = make(chan struct{}, 1)
-	s.keeper.init()
+	s.cleaner.init()
 
 	// The set checks the sizes itself. It must be able to move a record that an earlier run accepted.
 	o.Log.MaxRecordSize, o.Log.KeepFree = logRecordSize, s.sizes.keepFree
 	o.Log.Codec = (*wal.Codec)(s.codec.ForSet())
 	o.Log.VisibleMeta = visibleMeta
-	o.Log.Hooks = s.keeper.hooks(o.Log.Hooks)
+	o.Log.Hooks = s.cleaner.hooks(o.Log.Hooks)
 	owner.Grant(&o.Log, owner.Sets|owner.Granted(&o.Log)&owner.Tool)
 	s.log, err = wal.Open(dir, &o.Log)
 	if errors.Is(err, wal.ErrOwned) {
@@ -139,7 +139,7 @@ func (s *Set) begin() error {
 	if err != nil {
 		return err
 	}
-	s.mu.table, s.journal, s.keeper.root, s.keeper.fragile = l.table, l.journal, l.root, l.fragile
+	s.mu.table, s.journal, s.cleaner.root, s.cleaner.fragile = l.table, l.journal, l.root, l.fragile
 	s.order.next, s.order.nextID = l.applied+1, l.nextID
 	s.order.keptMetas = l.metas // or each restart on a full disk would give them another share
 	if s.log.Meta() == nil {
@@ -162,6 +162,6 @@ func (s *Set) begin() error {
 		s.logger.Error("streams: changes are lost: any stream may lack records, or have truncated ones", "changes", l.lost)
 	}
 	_ = s.declareGivenUp(context.Background()) // the background work tries again
-	s.keeper.start(s)
+	s.cleaner.start(s)
 	return nil
 }

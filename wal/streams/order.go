@@ -23,7 +23,7 @@ type queue struct {
 	nextID   uint64      // of the next stream
 	newest   wal.Pending // of the newest ops; zero: their outcome is known
 	pruned   LSN         // creating and unwaited have nothing up to this position
-	unseen   int         // bytes of ops since the keeper got news
+	unseen   int         // bytes of ops since the cleaner got news
 	creating map[string]LSN
 	unwaited []unwaited // oldest first
 	lost     map[*Stream]*loss
@@ -83,19 +83,19 @@ func (s *Set) submit(ctx context.Context, by sender, stage func(*draft) error) (
 	if s.readOnly {
 		return Pending{}, wal.ErrReadOnly
 	}
-	if by != maintenance && !s.keeper.used.Load() {
-		s.keeper.used.Store(true)
-		s.keeper.kick()
+	if by != maintenance && !s.cleaner.used.Load() {
+		s.cleaner.used.Store(true)
+		s.cleaner.kick()
 	}
 	d := drafts.Get().(*draft)
 	p, err := s.tryInOrder(ctx, by, d, stage)
 	if err == nil && d.drops {
-		if s.keeper.freed.Store(true); by == async {
-			s.keeper.kick()
+		if s.cleaner.freed.Store(true); by == async {
+			s.cleaner.kick()
 		}
 	}
 	if by != maintenance && errors.Is(err, wal.ErrNoSpace) { // the log calls no hook while smaller appends fit
-		s.keeper.kick()
+		s.cleaner.kick()
 	}
 	d.reset()
 	drafts.Put(d)
@@ -148,17 +148,17 @@ func (s *Set) try(ctx context.Context, by sender, d *draft, stage func(*draft) e
 		s.order.unseen += len(d.ops[i].Body) + opBytes
 	}
 	if s.order.unseen >= applyEvery {
-		s.keeper.pace.grown.Add(int64(s.order.unseen))
+		s.cleaner.pace.grown.Add(int64(s.order.unseen))
 		s.order.unseen = 0
-		ring(s.keeper.news)
+		ring(s.cleaner.news)
 		if by == waiting && !s.relaxed {
-			s.keeper.pace.note()
+			s.cleaner.pace.note()
 		}
 	}
 	return Pending{set: s, log: written, losses: s.losses.Load(), drops: d.drops}, false, nil
 }
 
-// applyEvery is after how many bytes of ops the keeper applies them. Appends do not: they would hold
+// applyEvery is after how many bytes of ops the cleaner applies them. Appends do not: they would hold
 // order while the processor waits for the memory of many streams.
 const applyEvery = 64 << 10
 

@@ -7,13 +7,13 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
-// pace tells the keeper when the next sync of a caller is due. Under a heavy load the keeper leaves its steps
+// pace tells the cleaner when the next sync of a caller is due. Under a heavy load the cleaner leaves its steps
 // to that sync. With syncs of its own, it would make a lone caller wait.
 type pace struct {
 	last time.Time    // of the last note; under Set.order
 	gap  atomic.Int64 // nanoseconds between the last two notes; 0: the callers may have stopped
 
-	grown atomic.Int64 // about the bytes that the log has accepted since the keeper began its work
+	grown atomic.Int64 // about the bytes that the log has accepted since the cleaner began its work
 }
 
 // heavyGap is the longest gap of a heavy load.
@@ -37,13 +37,13 @@ func (p *pace) patience() time.Duration {
 	return 2 * gap
 }
 
-// mustHurry reports whether the keeper needs syncs of its own. At one step for each batch of a caller, a long
+// mustHurry reports whether the cleaner needs syncs of its own. At one step for each batch of a caller, a long
 // work would let the log grow too much. On a full disk, a step could fail with that batch.
-func (s *Set) mustHurry() bool { return s.keeper.pace.grown.Load() > s.sizes.segment/8 || s.isFull() }
+func (s *Set) mustHurry() bool { return s.cleaner.pace.grown.Load() > s.sizes.segment/8 || s.isFull() }
 
-// leaveSync gives the callers time to make p durable. It promises nothing: the keeper must still wait for p.
+// leaveSync gives the callers time to make p durable. It promises nothing: the cleaner must still wait for p.
 func (s *Set) leaveSync(p Pending) {
-	patience := s.keeper.pace.patience()
+	patience := s.cleaner.pace.patience()
 	if patience == 0 || s.mustHurry() {
 		return
 	}
@@ -55,10 +55,10 @@ func (s *Set) leaveSync(p Pending) {
 		}
 		select {
 		case <-news:
-		case <-s.keeper.ctx.Done():
+		case <-s.cleaner.ctx.Done():
 			return
 		case <-timeout:
-			s.keeper.pace.forget()
+			s.cleaner.pace.forget()
 			return
 		}
 	}

@@ -16,7 +16,7 @@ import (
 func loaded(t *testing.T, gap time.Duration) (w *world, again func()) {
 	w = newWorld(t, wal.Options{SegmentSize: 4 << 20, FirstSegmentSize: 4 << 20})
 	st := w.add("a")
-	var took time.Duration // if the keeper has waited for one append too, the log expects it at the next, for 1 ms
+	var took time.Duration // if the cleaner has waited for one append too, the log expects it at the next, for 1 ms
 	again = func() {
 		time.Sleep(gap - took)
 		start := time.Now()
@@ -102,7 +102,7 @@ func TestKeeperSharesNoWriteOnAFullDisk(t *testing.T) {
 		refused()
 		refused()
 		result := make(chan error, 1)
-		go func() { result <- w.recap(never, w.keeper.root.Start, true) }()
+		go func() { result <- w.recap(never, w.cleaner.root.Start, true) }()
 		refused()
 		require.NoError(t, <-result, "a step has failed with the append of a caller")
 	})

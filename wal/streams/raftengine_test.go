@@ -12,7 +12,7 @@ import (
 // TiKV's raft-engine also copies old records forward. These tests are the histories of the five
 // bugs that it has had there. The numbers are those of github.com/tikv/raft-engine.
 
-// copied reads the records of st for a move, as the keeper does, and returns the function that
+// copied reads the records of st for a move, as the cleaner does, and returns the function that
 // appends the copies. So a test can change the stream between the two.
 func (w *world) copied(st *Stream) (appendCopies func()) {
 	m := mover{fetcher: fetcher{set: w.Set}, step: mostStep}

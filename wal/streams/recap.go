@@ -73,7 +73,7 @@ const (
 var pad [4 << 10]byte
 
 // recap writes recaps of all applied ops. The last one makes start the start of the set. The caller
-// holds keeper.working.
+// holds cleaner.working.
 func (s *Set) recap(ctx context.Context, start LSN, kept bool) error {
 	s.lock()
 	left, end, written := s.journal.applied, s.mu.applied+1, s.mu.written
@@ -105,7 +105,7 @@ func (s *Set) recapSome(left, most int, end, start LSN, kept bool) (size int, er
 	if left > most {
 		size, n = firstOps(ops, most)
 	}
-	root := s.keeper.root
+	root := s.cleaner.root
 	root.Lost = s.oldestGivenUp()
 	if root.Covered = from + n; size == left {
 		root.Start = start
@@ -114,12 +114,12 @@ func (s *Set) recapSome(left, most int, end, start LSN, kept bool) (size int, er
 		root.Recap, root.Next = s.order.next+1, s.order.nextID
 		d.root = root.Append(nil)
 		d.ops = append(d.ops, op{Kind: streamop.Pad, Body: pad[:min(int64(len(pad)), s.sizes.segment/16)]},
-			op{Kind: streamop.Recap, LSN: from, Arg: s.keeper.root.Recap, Body: ops[:size]})
+			op{Kind: streamop.Recap, LSN: from, Arg: s.cleaner.root.Recap, Body: ops[:size]})
 	})
 	if err != nil {
 		return 0, err
 	}
-	s.keeper.root = root
+	s.cleaner.root = root
 	s.order.Lock() // try may be about to cut the journal back
 	defer s.order.Unlock()
 	s.lock()
@@ -141,12 +141,12 @@ func firstOps(ops []byte, least int) (size int, n LSN) {
 // recapIfDue writes a recap if the log has grown enough or has begun a segment. With now, it writes
 // one if anything has changed.
 func (s *Set) recapIfDue(ctx context.Context, now bool) error {
-	now = s.keeper.rotated.Swap(false) || now
+	now = s.cleaner.rotated.Swap(false) || now
 	s.lock()
 	due := s.mu.changed >= s.journal.from && now || s.mu.written >= s.mu.due.written
 	s.mu.Unlock()
 	if !due {
 		return nil
 	}
-	return s.recap(ctx, s.keeper.root.Start, false)
+	return s.recap(ctx, s.cleaner.root.Start, false)
 }

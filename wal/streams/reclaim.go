@@ -65,26 +65,26 @@ func (s *Set) Rewrite(ctx context.Context) error {
 	})
 }
 
-// onDemand does work for a caller, while it holds keeper.working.
+// onDemand does work for a caller, while it holds cleaner.working.
 func (s *Set) onDemand(ctx context.Context, work func(context.Context) error) error {
 	if s.readOnly {
 		return wal.ErrReadOnly
 	}
-	source.Of(s.log).Chain.Keeps.RemoveLapsing()
-	s.keeper.used.Store(true)
-	s.keeper.pace.forget() // this caller may be the only one
+	source.Of(s.log).Chain.Holds.RemoveLapsing()
+	s.cleaner.used.Store(true)
+	s.cleaner.pace.forget() // this caller may be the only one
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(s.keeper.ctx, cancel)()
+	defer context.AfterFunc(s.cleaner.ctx, cancel)()
 	err := s.withWorking(ctx, func(ctx context.Context) error {
 		s.settle(s.newest())
-		s.keeper.givesUp = s.options.AcceptLoss
+		s.cleaner.givesUp = s.options.AcceptLoss
 		s.retryStuck(0)
 		err := work(ctx)
-		s.keeper.givesUp = false
+		s.cleaner.givesUp = false
 		s.noteHeld()
 		if s.lookEvery() > 0 {
-			s.keeper.kick()
+			s.cleaner.kick()
 		}
 		return err
 	})
@@ -100,7 +100,7 @@ const smallSegments = 100
 
 // reclaimIfDue takes a census if callers have made enough bytes dead, and drops what is worth it.
 func (s *Set) reclaimIfDue(ctx context.Context) error {
-	k := &s.keeper
+	k := &s.cleaner
 	if !k.used.Load() && !s.options.AcceptLoss { // that option is for one Open, which may change nothing
 		return nil
 	}
@@ -109,7 +109,7 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 	k.noteRefusals(refused)
 	full := refused != k.refused || errors.Is(s.log.Err(), wal.ErrNoSpace)
 	if full {
-		source.Of(s.log).Chain.Keeps.RemoveLapsing()
+		source.Of(s.log).Chain.Holds.RemoveLapsing()
 	}
 	released := s.isReleased()
 	if released {
@@ -191,7 +191,7 @@ func (s *Set) takeCensus() census {
 	c, first := newCensus(s.log.Segments()), s.log.FirstLSN()
 	s.lock()
 	all, perOp := s.mu.all, s.mu.perOp()
-	c.live, c.index, c.start = s.mu.liveBytes(), s.mu.indexBytes(), s.keeper.root.Start
+	c.live, c.index, c.start = s.mu.liveBytes(), s.mu.indexBytes(), s.cleaner.root.Start
 	for c.old() > 0 && c.segments[c.old()].first > s.mu.applied+1 { // the table does not know all records before it
 		c.segments = c.segments[:c.old()]
 	}
@@ -243,7 +243,7 @@ func (s *Set) dropSegments(ctx context.Context, c *census, n int, kept bool) err
 // dropBelow truncates the log at cut. No live record that can be read is below cut. If there is no
 // space for the index that this takes, dropBelow drops what it can without.
 func (s *Set) dropBelow(ctx context.Context, cut LSN, kept bool) (err error) {
-	if cut > s.keeper.root.Start {
+	if cut > s.cleaner.root.Start {
 		err = s.saveIndex(ctx, kept)
 	} else if err = s.recapIfDue(ctx, true); errors.Is(err, wal.ErrNoSpace) { // a second copy is no condition
 		err = nil
@@ -254,9 +254,9 @@ func (s *Set) dropBelow(ctx context.Context, cut LSN, kept bool) (err error) {
 	if failed := s.log.WaitDurable(context.Background(), s.log.LastLSN()); failed != nil {
 		return failed
 	}
-	if failed := s.log.TruncateFront(min(cut, s.keeper.root.Start)); failed != nil {
+	if failed := s.log.TruncateFront(min(cut, s.cleaner.root.Start)); failed != nil {
 		return failed
 	}
-	s.keeper.held.cut = max(s.keeper.held.cut, min(cut, s.keeper.root.Start))
+	s.cleaner.held.cut = max(s.cleaner.held.cut, min(cut, s.cleaner.root.Start))
 	return err
 }

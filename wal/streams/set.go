@@ -51,12 +51,12 @@ type Set struct {
 	mu struct {
 		spin.Mutex
 		table
-		due     due
-		givenUp []located // their segments are gone, or about to go; by position; some may be live no more
-		stuck   stuck
-		watcher *watcher // nil: no loop over Follow runs
-		viewErr error    // why the table cannot follow the log. In a writer it stays
-		keepErr error    // why the last background work has failed
+		due      due
+		givenUp  []located // their segments are gone, or about to go; by position; some may be live no more
+		stuck    stuck
+		watcher  *watcher // nil: no loop over Follow runs
+		viewErr  error    // why the table cannot follow the log. In a writer it stays
+		cleanErr error    // why the last background work has failed
 	}
 
 	journal *journal // of a writer; set by Open
@@ -64,7 +64,7 @@ type Set struct {
 	broken   atomic.Bool   // a writer has a viewErr
 	closed   atomic.Bool   // set under order and mu
 	losses   atomic.Uint64 // counts the times that the log has lost ops; set under order
-	keeper   keeper
+	cleaner  cleaner
 	watchers sync.WaitGroup
 }
 
@@ -85,7 +85,7 @@ func (s *Set) lock() {
 			s.broken.Store(true)
 		}
 		if s.mu.due.reached(&s.mu.table) {
-			s.keeper.kick()
+			s.cleaner.kick()
 		}
 	}
 }
@@ -265,7 +265,7 @@ func (s *Set) shutDown() error {
 	s.order.Unlock()
 	var lost error
 	if !s.readOnly {
-		s.keeper.stop()
+		s.cleaner.stop()
 		_ = s.finish(context.Background()) // Open can do without, and the log reports its own failure
 		lost = s.takeLoss(nil)
 	}

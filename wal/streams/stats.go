@@ -38,8 +38,8 @@ func (s *Set) Stats() Stats {
 	defer s.mu.Unlock()
 	t := &s.mu.table
 	return Stats{Streams: len(t.byID), Records: t.records, Bytes: t.bytes, LogBytes: size,
-		MovedRecords: s.keeper.moved.Load(), MovedBytes: s.keeper.movedBytes.Load(),
-		DamagedRecords: s.keeper.damaged.Load(), LostChanges: t.lost, ReclaimErr: cmp.Or(stuck, held, s.mu.keepErr)}
+		MovedRecords: s.cleaner.moved.Load(), MovedBytes: s.cleaner.movedBytes.Load(),
+		DamagedRecords: s.cleaner.damaged.Load(), LostChanges: t.lost, ReclaimErr: cmp.Or(stuck, held, s.mu.cleanErr)}
 }
 
 // Usage says how much of the log a stream takes.

@@ -21,10 +21,10 @@ type stuck struct {
 	records []located // by position; some may be live no more
 	err     error     // names their streams and the remedies; nil: there are none
 	began   time.Time
-	tried   time.Time // when the keeper has last read one
+	tried   time.Time // when the cleaner has last read one
 }
 
-// The keeper looks so often whether the streams have dropped the records, and at least so often whether it can
+// The cleaner looks so often whether the streams have dropped the records, and at least so often whether it can
 // read them. A bad sector may take seconds to fail.
 const (
 	lookWhenStuck = time.Second
@@ -87,7 +87,7 @@ func (s *Set) oldestStuck() (located, error) {
 }
 
 // retryStuck forgets the stuck records once they are dropped, or the oldest one can be read or given up. The pause between two
-// reads of that record doubles, up to most. Requires keeper.working.
+// reads of that record doubles, up to most. Requires cleaner.working.
 func (s *Set) retryStuck(most time.Duration) {
 	s.mu.Lock()
 	k := s.mu.stuck
@@ -109,7 +109,7 @@ func (s *Set) retryStuck(most time.Duration) {
 	s.mu.stuck.tried = time.Now()
 	if stays == nil {
 		s.mu.stuck = stuck{}
-		s.keeper.census = -1
+		s.cleaner.census = -1
 	}
 }
 
@@ -121,12 +121,12 @@ func (s *Set) belowStuck(c *census, n int) int {
 	return n
 }
 
-// lookEvery returns when the keeper must work although nothing has changed; 0: never. The caller has its turn.
+// lookEvery returns when the cleaner must work although nothing has changed; 0: never. The caller has its turn.
 func (s *Set) lookEvery() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.stuck.err != nil {
 		return lookWhenStuck
 	}
-	return s.keeper.held.lookEvery
+	return s.cleaner.held.lookEvery
 }

@@ -179,7 +179,7 @@ func TestBadPageCostsASetOnlyItsRecords(t *testing.T) {
 		w.ok(w.recap(never, 1, false))
 		w.ok(w.log.Rotate())
 	}
-	w.keeper.cancel()
+	w.cleaner.cancel()
 	resume()
 	w.ok(w.Close())
 	segments := w.viewer().log.Segments()
@@ -241,7 +241,7 @@ func TestOpenRefusesABadSectorWithBothCopiesOfAChange(t *testing.T) {
 	w.ok(w.recap(never, 1, false))
 	w.ok(w.log.Rotate())
 	w.add("a", "last")
-	w.keeper.cancel()
+	w.cleaner.cancel()
 	resume()
 	w.ok(w.Close())
 	for _, o := range storedOps(t, w.disk) {

@@ -148,7 +148,7 @@ func TestLoopOfAReadOnlySetEndsAfterARestore(t *testing.T) {
 		w.add("gone")
 		v := w.viewer()
 		rest, gone := v.loop("a"), v.add("gone")
-		<-w.keeper.working
+		<-w.cleaner.working
 		w.replaceBy("copy")
 		w = w.on(w.disk)
 		w.add("a", "x", "y")
@@ -285,7 +285,7 @@ func TestReadOnlySetAndCheckpointsBesideAWriterThatReclaims(t *testing.T) {
 	}
 	v := w.viewer()
 	for round := uint64(1); round <= scale.Pick[uint64](t, 4, 30, 500, 10_000); round++ {
-		for w.keeper.moved.Load() < 20*round && !t.Failed() {
+		for w.cleaner.moved.Load() < 20*round && !t.Failed() {
 			check(v)
 		}
 		check(w.viewer())

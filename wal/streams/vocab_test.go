@@ -139,8 +139,8 @@ func (w *world) crashesDuring(do func(), check func(*world)) {
 
 // byHand stops the background work, so that the test can do its parts. resume starts it again.
 func (w *world) byHand() (resume func()) {
-	w.keeper.working <- struct{}{}
-	resume = sync.OnceFunc(func() { <-w.keeper.working })
+	w.cleaner.working <- struct{}{}
+	resume = sync.OnceFunc(func() { <-w.cleaner.working })
 	w.t.Cleanup(resume)
 	return resume
 }

@@ -46,7 +46,7 @@ type Chain struct {
 	Indexes Indexes
 	surveys surveys
 	Sectors Sectors
-	Keeps   Keeps
+	Holds   SegmentHolds
 }
 
 // Mark is an LSN that one goroutine stores and any goroutine may load.

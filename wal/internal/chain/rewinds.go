@@ -35,8 +35,8 @@ type Rewind struct {
 	epoch uint64 // that it began
 }
 
-// keptRewinds is the most rewinds in Rewinds.low.
-const keptRewinds = 1024
+// maxRewinds is the most rewinds in Rewinds.low.
+const maxRewinds = 1024
 
 // Change calls f, which changes the records that readers see. list has the rewinds in that change.
 func (r *Rewinds) Change(list []Rewind, f func()) {
@@ -60,7 +60,7 @@ func (r *Rewinds) note(list []Rewind, epoch uint64) {
 			r.all = epoch
 		}
 	}
-	for len(r.low) > keptRewinds {
+	for len(r.low) > maxRewinds {
 		// Of the older half, merge the two with the nearest LSNs. A reader that was last used
 		// between them may get an ErrRewound although its records are still there.
 		at := 1
@@ -111,8 +111,8 @@ func (r *Rewinds) Since(epoch uint64, next LSN, read bool) error {
 	return nil
 }
 
-// Kept returns the highest LSN up to last that no rewind after epoch has dropped, or 0.
-func (r *Rewinds) Kept(epoch uint64, last LSN) LSN {
+// Unchanged returns the highest LSN up to last that no rewind after epoch has dropped, or 0.
+func (r *Rewinds) Unchanged(epoch uint64, last LSN) LSN {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.all > epoch {

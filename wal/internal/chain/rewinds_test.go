@@ -21,14 +21,14 @@ func (r *Rewinds) back(next ...LSN) {
 func TestRewindsAreForgottenOnTheSafeSide(t *testing.T) {
 	var r Rewinds
 	start := r.Now()
-	for n := range 3 * keptRewinds {
+	for n := range 3 * maxRewinds {
 		r.back(LSN(100 + n))
 	}
-	require.LessOrEqual(t, len(r.low), keptRewinds)
+	require.LessOrEqual(t, len(r.low), maxRewinds)
 	require.ErrorIs(t, r.Since(start, 101, true), ErrRewound)
 	require.NoError(t, r.Since(start, 100, true))
 	require.NoError(t, r.Since(r.Now(), 1<<30, true))
-	last := LSN(100 + 3*keptRewinds - 1)
+	last := LSN(100 + 3*maxRewinds - 1)
 	require.ErrorIs(t, r.Since(r.Now()-2, last+1, true), ErrRewound)
 	require.NoError(t, r.Since(r.Now()-2, last, true))
 }
@@ -39,9 +39,9 @@ func TestReaderGetsNoErrorForARewindFarAboveIt(t *testing.T) {
 	r.back(2)
 	r.back(3)
 	idle := r.Now()
-	for n := range 3 * keptRewinds {
+	for n := range 3 * maxRewinds {
 		r.back(LSN(100+2*n), LSN(101+2*n))
 	}
-	require.LessOrEqual(t, len(r.low), keptRewinds)
+	require.LessOrEqual(t, len(r.low), maxRewinds)
 	require.NoError(t, r.Since(idle, 50, true))
 }

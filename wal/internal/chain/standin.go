@@ -24,7 +24,7 @@ type standIn struct {
 	next LSN
 
 	// Of a segment whose opening is unreadable: it has replaced no record before this one.
-	keeps LSN
+	replacesFrom LSN
 
 	// It is made again if the log has changed, or after until.
 	epoch uint64
@@ -105,7 +105,7 @@ func (l List) newStandIn(at int) *standIn {
 	if next == nil {
 		return nil
 	}
-	return l[at].before(next.keeps)
+	return l[at].before(next.replacesFrom)
 }
 
 // staleAt returns when to repeat a scan around bad sectors that has just ended, since the disk may have changed.
@@ -139,11 +139,11 @@ func (l List) afterOpening(at int) *standIn {
 	if err != nil || end == 0 {
 		return nil
 	}
-	in.keeps = first
+	in.replacesFrom = first
 	if seal, _, ok, _ := f.ReadSeal(end, size); ok {
-		in.keeps = seal.Last + 1 - LSN(seal.Records)
+		in.replacesFrom = seal.Last + 1 - LSN(seal.Records)
 	} else if !s.chain.PassDamage {
-		in.keeps -= min(first, mostHidden(&holes, off))
+		in.replacesFrom -= min(first, mostHidden(&holes, off))
 	}
 	in.Segment = s.substitute(f, x, end)
 	return in

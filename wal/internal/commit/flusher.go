@@ -46,7 +46,7 @@ type due struct {
 // note notes the end of the turn t.
 func (d *due) note(t *lead, now tail.State) {
 	d.turned, d.dirty, d.unmarked, d.front = time.Now(), now.Dirty, now.Unmarked, now.FrontDue
-	if len(t.Round.Ops) > 0 {
+	if len(t.Work.Ops) > 0 {
 		d.appended = d.turned
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // This file drops records at the front. Holds keep records from being dropped.
 
-// frontReserve is a TruncateFront that has not returned. Until it returns, Hold and TruncateBack
+// frontTruncation is a TruncateFront that has not returned. Until it returns, Hold and TruncateBack
 // refuse the LSNs below first.
 //
 // There is one exception: while a later Reset is pending, Hold accepts them, since the Reset gives
@@ -24,7 +24,7 @@ import (
 //	                                                      accepts 10
 //	                           fails: no space
 //	drops the records below 10
-type frontReserve struct {
+type frontTruncation struct {
 	seq   uint64 // position of the newest append when TruncateFront was called
 	first LSN    // the first LSN after the truncation
 	begun bool   // the TruncateFront has the lead, or waits for its sync
@@ -53,7 +53,7 @@ func (l *Line) TruncateFront(first LSN) error {
 }
 
 // reserveFront begins a TruncateFront. The caller must call releaseFront.
-func (l *Line) reserveFront(first LSN) (*frontReserve, error) {
+func (l *Line) reserveFront(first LSN) (*frontTruncation, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.ended(); err != nil {
@@ -62,7 +62,7 @@ func (l *Line) reserveFront(first LSN) (*frontReserve, error) {
 	if first > l.mu.next {
 		return nil, chain.Above(first, l.mu.next-1)
 	}
-	f := &frontReserve{seq: l.mu.seq, first: l.held(first)}
+	f := &frontTruncation{seq: l.mu.seq, first: l.held(first)}
 	l.mu.fronts = append(l.mu.fronts, f)
 	return f, nil
 }
@@ -77,17 +77,17 @@ func (l *Line) held(first LSN) LSN {
 
 // beginFront notes that f begins to drop records. From now on Hold refuses them, even if a Reset is
 // called later.
-func (l *Line) beginFront(f *frontReserve) {
+func (l *Line) beginFront(f *frontTruncation) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f.first, f.begun = l.held(f.first), true
 }
 
 // releaseFront removes f, since its TruncateFront returns.
-func (l *Line) releaseFront(f *frontReserve) {
+func (l *Line) releaseFront(f *frontTruncation) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.fronts = slices.DeleteFunc(l.mu.fronts, func(g *frontReserve) bool { return g == f })
+	l.mu.fronts = slices.DeleteFunc(l.mu.fronts, func(g *frontTruncation) bool { return g == f })
 	l.room.Broadcast() // for admitBack
 }
 

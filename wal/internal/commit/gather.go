@@ -7,7 +7,7 @@ import (
 
 // gather leaves the lead free for a moment, so that more committers share the next fsync.
 //
-// The committers that a round released often append again at once. If the first of them led
+// The committers that a turn released often append again at once. If the first of them led
 // immediately, the others would miss its fsync. The committers would split into two groups
 // that take turns: half of them per fsync, at twice the latency. Other logs do that. Here
 // the last expected committer leads:
@@ -25,7 +25,7 @@ import (
 type gather struct {
 	off   bool // no committer waits for others
 	proxy bool // the leader is not a committer: it leads for others, or for a Sync
-	left  int  // committers that the last round released or left waiting
+	left  int  // committers that the last turn released or left waiting
 
 	// expected is how many committers must wait before one of them leads. It rises to left,
 	// and falls when fewer committers come. After gatherProof complete waits, one miss alone
@@ -33,7 +33,7 @@ type gather struct {
 	// fsync.
 	expected int
 	came     int // complete waits since expected rose or a committer was missing
-	above    int // how many of the last rounds had left above expected
+	above    int // how many of the last turns had left above expected
 
 	since time.Time     // when the current wait began; zero: there is none
 	found int           // about how many committers waited before it began
@@ -49,7 +49,7 @@ type gather struct {
 	pausedBy int           // the most committers that have caused a pause
 
 	slow     int // complete waits in a row in which a crowd took longer than an fsync
-	overlaps int // rounds that are left without waits because of that
+	overlaps int // turns that are left without waits because of that
 
 	// One timer serves many waits. A timer for each wait would wake a thread each time.
 	ticking bool
@@ -69,7 +69,7 @@ const (
 	gatherEach   = 4 * time.Microsecond   // plus this for each waiting committer
 	gatherTick   = time.Millisecond       // the period of the timer
 	gatherProof  = 2                      // complete waits after which one miss is ignored
-	gatherSteady = 32                     // rounds after which a few more committers are expected
+	gatherSteady = 32                     // turns after which a few more committers are expected
 	gatherRun    = 128                    // gains after which one large loss is free
 	gatherEarns  = 8                      // a gain, divided by this, is added to the credit,
 	gatherCredit = 4 * time.Millisecond   // which is full at this,
@@ -80,7 +80,7 @@ const (
 	gatherStop   = time.Second            // a longer wait counts as this: the process was stopped
 
 	gatherCrowd   = 128                    // so many committers are a crowd
-	gatherOverlap = 64                     // rounds after which a slow crowd gets another wait
+	gatherOverlap = 64                     // turns after which a slow crowd gets another wait
 	gatherBrisk   = 1500 * time.Nanosecond // committers that come at longer intervals have work of their own
 )
 
@@ -220,7 +220,7 @@ func (g *gather) mostCredit() time.Duration {
 	return max(gatherCredit, gatherSaves*time.Duration(min(g.expected, 64))/64)
 }
 
-// settle updates expected after a round that released that many waiters. n others wait.
+// settle updates expected after a turn that released that many waiters. n others wait.
 // syncs has the durations of its fsyncs.
 func (g *gather) settle(released, n int, syncs []time.Duration) {
 	if g.left = released + n; !g.proxy {

@@ -13,7 +13,7 @@ import (
 
 // TestGatheringLosesLittleTime has the other committer come late each time, as beside
 // goroutines that compute, or never. Once it comes in time, the log soon waits for it again
-// in each round.
+// in each turn.
 func TestGatheringLosesLittleTime(t *testing.T) {
 	for _, c := range []struct {
 		after time.Duration
@@ -21,9 +21,9 @@ func TestGatheringLosesLittleTime(t *testing.T) {
 	}{{gatherTick, false}, {300 * time.Microsecond, true}, {10 * time.Millisecond, true}, {640 * time.Millisecond, true}} {
 		synctest.Test(t, func(t *testing.T) {
 			g := gather{sync: 100 * time.Microsecond, credit: gatherCredit}
-			// rounds simulates two committers. If the first waits for the second, the second comes
+			// turns simulates two committers. If the first waits for the second, the second comes
 			// after the given time, or never.
-			rounds := func(after time.Duration, come bool, passes time.Duration) (n, waits int) {
+			turns := func(after time.Duration, come bool, passes time.Duration) (n, waits int) {
 				for began := time.Now(); time.Since(began) < passes; n++ {
 					others := 0
 					if g.expected > 1 {
@@ -41,11 +41,11 @@ func TestGatheringLosesLittleTime(t *testing.T) {
 				return n, waits
 			}
 			const long = 5 * time.Minute
-			_, waits := rounds(c.after, c.come, long)
+			_, waits := turns(c.after, c.come, long)
 			require.Greater(t, waits, 1, "it tries again")
 			require.LessOrEqual(t, time.Duration(waits)*c.after, long/50)
-			rounds(time.Microsecond, true, gatherPause*c.after+gatherMost)
-			n, waits := rounds(time.Microsecond, true, time.Second)
+			turns(time.Microsecond, true, gatherPause*c.after+gatherMost)
+			n, waits := turns(time.Microsecond, true, time.Second)
 			require.Equal(t, n, waits, "they come in time again")
 		})
 	}
@@ -90,13 +90,13 @@ func TestFewMoreCommittersAreExpectedOnceTheyAreSteady(t *testing.T) {
 	g := gather{expected: 64}
 	for range 2 * gatherSteady {
 		g.settle(64, 0, nil)
-		require.Equal(t, 64, g.expected, "one more in every other round")
+		require.Equal(t, 64, g.expected, "one more in every other turn")
 		g.settle(63, 0, nil)
 	}
 	for range gatherSteady {
 		g.settle(64, 0, nil)
 	}
-	require.Equal(t, 65, g.expected, "one more in each round")
+	require.Equal(t, 65, g.expected, "one more in each turn")
 	g.settle(79, 0, nil)
 	require.Equal(t, 80, g.expected, "many more")
 }

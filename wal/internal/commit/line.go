@@ -97,7 +97,7 @@ type Line struct {
 		rewound uint64    // position of the newest TruncateBack or Reset
 
 		// Appends that were not written.
-		cuts       []cut  // the newest KeptCuts, oldest first
+		cuts       []cut  // the newest MaxCuts, oldest first
 		forgotten  uint64 // appends up to here may belong to a cut that is no longer in cuts
 		stall      stall
 		noSpace    uint64     // counts the turns that found no space
@@ -109,7 +109,7 @@ type Line struct {
 		closed     bool
 
 		holds  map[*Hold]bool
-		fronts []*frontReserve // the TruncateFronts that have not returned, oldest first
+		fronts []*frontTruncation // the TruncateFronts that have not returned, oldest first
 
 		due due // what the flusher must do
 	}
@@ -141,8 +141,8 @@ type cut struct {
 	err      error
 }
 
-// KeptCuts is how many cuts a Line remembers, for callers that have not called Wait yet.
-const KeptCuts = 64
+// MaxCuts is how many cuts a Line remembers, for callers that have not called Wait yet.
+const MaxCuts = 64
 
 // Cuts counts the times that the log has dropped appends that it could not write. It rises before others get their LSNs.
 func (l *Line) Cuts() uint64 { return l.allCuts.Load() }

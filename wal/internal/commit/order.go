@@ -27,11 +27,11 @@ type Entry struct {
 // crash the log has all of it or nothing. The truncation comes first, then Entry.First is compared,
 // then come the meta and the records.
 type Batch struct {
-	Drafts  []byte // frames of the records, all with MORE
-	Records int
-	Last    int  // offset in Drafts of the last record's frame
-	Lent    bool // the caller may have changed data in Drafts after it was hashed
-	Kept    bool // the records may take the space that the log leaves free
+	Drafts        []byte // frames of the records, all with MORE
+	Records       int
+	Last          int  // offset in Drafts of the last record's frame
+	Lent          bool // the caller may have changed data in Drafts after it was hashed
+	UsesKeptSpace bool // the records may take the space that the log leaves free
 
 	Meta    []byte
 	HasMeta bool
@@ -99,7 +99,7 @@ func (l *Line) AppendAsync(ctx context.Context, e Entry) (Place, error) {
 }
 
 // AppendAside returns once e is durable. It is for a caller that will not append again soon.
-// Unlike Append, it does not make the next round wait for that caller: see gather.
+// Unlike Append, it does not make the next turn wait for that caller: see gather.
 func (l *Line) AppendAside(e Entry) (Place, error) {
 	e.awaited = true
 	p, err := l.AppendAsync(context.Background(), e)
@@ -206,7 +206,7 @@ func (l *Line) admit(e Entry, t *try) (*obstacle, error) {
 		return nil, err
 	}
 	size, b := l.sizeOf(e), e.Batch
-	if s := &l.mu.stall; s.stops(int64(size)) && !l.mayTakeKept(b) {
+	if s := &l.mu.stall; s.stops(int64(size)) && !l.mayUseKeptSpace(b) {
 		return &obstacle{kind: obstacleSpace, size: int64(size), misses: s.misses}, nil
 	}
 	if o := l.findRoom(size, &t.ticket); o != nil {
@@ -231,10 +231,10 @@ func (l *Line) sizeOf(e Entry) int {
 	return e.size()
 }
 
-// mayTakeKept reports whether b, which may be nil, may take the space that the log leaves free.
+// mayUseKeptSpace reports whether b, which may be nil, may take the space that the log leaves free.
 // Then b passes a stall, and does not end it.
-func (l *Line) mayTakeKept(b *Batch) bool {
-	return b != nil && (b.Records == 0 || b.Kept) && l.supply.KeepsFree()
+func (l *Line) mayUseKeptSpace(b *Batch) bool {
+	return b != nil && (b.Records == 0 || b.UsesKeptSpace) && l.supply.KeepsFree()
 }
 
 // findRoom returns nil if the queue has room for an append of size bytes. Otherwise the append
@@ -299,7 +299,7 @@ func (l *Line) push(e Entry, end *backEnd, waits bool) Place {
 // pushBatch is the part of push for a batch. It completes o. Requires mu.
 func (l *Line) pushBatch(o *tail.Op, b *Batch, end *backEnd) {
 	q := &l.mu.queue
-	o.First, o.Records, o.Kept = l.firstOf(b), b.Records, b.Kept
+	o.First, o.Records, o.UsesKeptSpace = l.firstOf(b), b.Records, b.UsesKeptSpace
 	switch {
 	case b.Reset != 0:
 		o.Truncate, l.mu.reset = tail.TruncateAll, reset{o.Seq, b.Reset}

@@ -52,9 +52,9 @@ func (q *queue) hasCapacity(size int) bool {
 	return size <= cap(q.buf)-len(q.buf) && len(q.ops) < cap(q.ops)
 }
 
-// reserve adds an op and size bytes to the queue, for the caller to fill in. It returns the op, and the
+// extend adds an op and size bytes to the queue, for the caller to fill in. It returns the op, and the
 // buffer up to those bytes. The queue must have the capacity.
-func (q *queue) reserve(size int) (*tail.Op, []byte) {
+func (q *queue) extend(size int) (*tail.Op, []byte) {
 	before := q.buf
 	q.buf = q.buf[:len(q.buf)+size]
 	q.ops = q.ops[:len(q.ops)+1]

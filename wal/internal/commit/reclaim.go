@@ -9,7 +9,7 @@ import (
 
 // This file gives back the space that no record needs.
 
-// Sweep drops the segments that only a [chain.Keep] has needed, and no longer does.
+// Sweep drops the segments that only a [chain.SegmentHold] has needed, and no longer does.
 func (l *Line) Sweep() error { return l.leadAndSync((*tail.Tail).Sweep) }
 
 // Reclaim sweeps, and replaces a newest segment without live records by a small one. Then it begins to delete the unused

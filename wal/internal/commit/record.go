@@ -11,7 +11,7 @@ import (
 
 // AppendRecord is [Line.Append] for one record, and returns its LSN.
 //
-// A rider only reserves its room under the lock. Then it copies data, and hashes the copy. It must not hash data
+// A rider only takes its room under the lock. Then it copies data, and hashes the copy. It must not hash data
 // itself: a caller that changes data too early would damage the log.
 //
 // The path is flat on purpose. A woken goroutine often runs on another processor, where each frame costs a cache miss.
@@ -21,14 +21,14 @@ func (l *Line) AppendRecord(data []byte) (LSN, error) {
 	}
 	size := segment.FrameSize(len(data))
 	l.mu.Lock()
-	if !l.mayReserve(size) {
+	if !l.mayRide(size) {
 		l.mu.Unlock()
 		return l.appendAsEntry(data)
 	}
 	l.mu.seq++
 	seq, lsn := l.mu.seq, l.mu.next
 	l.mu.next++
-	op, buf := l.mu.queue.reserve(size)
+	op, buf := l.mu.queue.extend(size)
 	gate := l.ride()
 	l.mu.Unlock()
 
@@ -50,9 +50,9 @@ func (l *Line) appendAsEntry(data []byte) (LSN, error) {
 	return p.First, err
 }
 
-// mayReserve reports whether a record that takes size bytes can have the short path. It can if admit would
+// mayRide reports whether a record that takes size bytes can have the short path. It can if admit would
 // accept it, the buffer need not grow, and nextStep would make its caller a rider. Requires mu.
-func (l *Line) mayReserve(size int) bool {
+func (l *Line) mayRide(size int) bool {
 	switch q := &l.mu.queue; {
 	case l.mu.riders.first == 0:
 		return false

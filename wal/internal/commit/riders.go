@@ -8,7 +8,7 @@ package commit
 // not visit it under the lock.
 //
 //	rider                                    leader
-//	under mu: is counted, reserves room
+//	under mu: is counted, takes room
 //	writes its draft and its op there        under mu: waits until all riders have arrived
 //	arrives at the gate, and parks           takes the queue, writes, syncs
 //	                                         settles: opens the gate

@@ -82,16 +82,16 @@ func TestGateIsNotUsedAgainBeforeItHasOpened(t *testing.T) {
 
 func TestLateRiderFindsItsOwnOutcome(t *testing.T) {
 	var l Line
-	round := func(trouble *outcomes) *gate {
+	turn := func(trouble *outcomes) *gate {
 		g := l.ride()
 		g.arrived.Unlock()
 		l.release(&l.mu.riders, trouble).wake()
 		return g
 	}
 	lost := errors.New("lost")
-	before := round(nil)
-	failed := round(&outcomes{first: 2, errs: []error{lost}})
-	after := round(nil)
+	before := turn(nil)
+	failed := turn(&outcomes{first: 2, errs: []error{lost}})
+	after := turn(nil)
 	require.NoError(t, before.outcome(1))
 	require.ErrorIs(t, failed.outcome(2), lost)
 	require.NoError(t, after.outcome(3))
@@ -108,7 +108,7 @@ func TestRiderWaitsOnIfItsTurnEndsBeforeTheSync(t *testing.T) {
 					l.mu.Lock()
 					l.begin(turn, want{})
 					l.mu.Unlock()
-					turn.Round.Sync = false
+					turn.Work.Sync = false
 					l.writeForOthers(turn)
 				}()
 				lsn, err := path(l, []byte("third"))

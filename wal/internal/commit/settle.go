@@ -63,8 +63,8 @@ func (l *Line) noteTurn(t *lead, now tail.State, counts tail.Counts) {
 	}
 	l.logStall(t, now, counts)
 	l.Events.Turn(counts, l.longestWait(t, now))
-	if t.Round.Buf != nil {
-		l.mu.spare.buf, l.mu.spare.ops = t.Round.Buf, t.Round.Ops
+	if t.Work.Buf != nil {
+		l.mu.spare.buf, l.mu.spare.ops = t.Work.Buf, t.Work.Ops
 	}
 }
 
@@ -119,7 +119,7 @@ func (l *wakeList) wake() {
 // longestWait returns how long the first caller has waited for the turn t. It returns -1 if no
 // caller waited, or an append of the turn failed. Requires mu.
 func (l *Line) longestWait(t *lead, now tail.State) time.Duration {
-	if t.waited.IsZero() || now.Failed != nil || t.cut != nil || !t.Round.Sync && !l.Relaxed {
+	if t.waited.IsZero() || now.Failed != nil || t.cut != nil || !t.Work.Sync && !l.Relaxed {
 		return -1
 	}
 	return l.mu.due.turned.Sub(t.waited)
@@ -142,7 +142,7 @@ func (l *Line) fail(t *lead, now tail.State) {
 func (l *Line) dropCut(t *lead, now tail.State) {
 	l.allCuts.Add(1)
 	l.awaitRiders()
-	for _, ops := range [][]tail.Op{t.Round.Ops, l.mu.queue.ops} {
+	for _, ops := range [][]tail.Op{t.Work.Ops, l.mu.queue.ops} {
 		for _, o := range ops {
 			if o.Seq >= t.cut.From && !o.Waits {
 				l.mu.lost = t.cut.Err
@@ -155,7 +155,7 @@ func (l *Line) dropCut(t *lead, now tail.State) {
 			w.seq = min(w.seq, t.cut.From-1)
 		}
 	}
-	if len(l.mu.cuts) == KeptCuts {
+	if len(l.mu.cuts) == MaxCuts {
 		l.mu.forgotten = l.mu.cuts[0].to - 1
 		l.mu.cuts = append(l.mu.cuts[:0], l.mu.cuts[1:]...)
 	}

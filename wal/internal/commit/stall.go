@@ -92,7 +92,7 @@ type unreported struct {
 }
 
 // maxUnreported limits the memory for appends that nobody asks about. A single loss fits: it is at
-// most a full round and a full queue.
+// most a full turn and a full queue.
 const maxUnreported = 2 * QueueOps
 
 func (u *unreported) add(seq uint64, err error) {

@@ -214,7 +214,7 @@ func (l *Line) begin(t *lead, w want) *lead {
 	l.awaitRiders()
 	q := &l.mu.queue
 	t.turn = turn{waited: q.waited, durable: w.durable || l.syncWanted()}
-	t.Round = tail.Round{Buf: q.buf, Ops: q.ops, Sync: t.durable && !l.Relaxed}
+	t.Work = tail.Work{Buf: q.buf, Ops: q.ops, Sync: t.durable && !l.Relaxed}
 	l.mu.taken, l.mu.turn = l.mu.seq, q.ops
 	l.mu.turnBuf = q.buf
 	l.mu.turnRiders, l.mu.riders = l.mu.riders, l.mu.turnRiders
@@ -226,4 +226,4 @@ func (l *Line) begin(t *lead, w want) *lead {
 }
 
 // beginOther begins a turn that writes no appends.
-func (t *lead) beginOther(u turn) { t.turn, t.Round = u, tail.Round{} }
+func (t *lead) beginOther(u turn) { t.turn, t.Work = u, tail.Work{} }

@@ -53,7 +53,7 @@ func New(dir vfs.FS, path string, ch *chain.Chain, line *commit.Line, background
 
 // Truncated notes that TruncateFront(to) has succeeded.
 func (f *File) Truncated(to segment.LSN) {
-	if limited := f.chain.First.Load() < to || len(f.keeps()) > 0; limited {
+	if limited := f.chain.First.Load() < to || len(f.segmentHolds()) > 0; limited {
 		f.request(to)
 	} else if asked := f.asked.Load(); asked != 0 && to >= segment.LSN(asked) {
 		f.request(0)
@@ -120,7 +120,7 @@ func (f *File) update() {
 			}
 		}
 	}
-	now.List = append(f.keeps(), now.List...)
+	now.List = append(f.segmentHolds(), now.List...)
 	switch {
 	case len(now.List) == 0:
 		f.forget()
@@ -131,9 +131,9 @@ func (f *File) update() {
 	}
 }
 
-// keeps describes the archives for which the log keeps segments that it does not need itself.
-func (f *File) keeps() (list []segment.Hold) {
-	for _, k := range f.chain.Keeps.All() {
+// segmentHolds describes the archives for which the log keeps segments that it does not need itself.
+func (f *File) segmentHolds() (list []segment.Hold) {
+	for _, k := range f.chain.Holds.All() {
 		spent := f.chain.Spent()
 		if at := spent.From(k.From.Load()); at < len(spent) && spent[at].LoadHead() == nil {
 			list = append(list, segment.Hold{LSN: spent[at].Base(), Since: k.Since, Name: "archive"})

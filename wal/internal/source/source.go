@@ -31,11 +31,11 @@ type Log struct {
 	Dir    string
 	Codec  *codec.Codec
 	Chain  *chain.Chain
-	Line   *commit.Line   // nil if the log is read-only
-	Viewer *viewer.Viewer // nil unless it is
-	Await  *chain.Keep    // of Options.AwaitArchive; may be nil
-	Owned  bool           // a set of streams, a journal, a machine or a queue writes it
-	Swept  func()         // says that a Keep may keep less
+	Line   *commit.Line       // nil if the log is read-only
+	Viewer *viewer.Viewer     // nil unless it is
+	Await  *chain.SegmentHold // of Options.AwaitArchive; may be nil
+	Owned  bool               // a set of streams, a journal, a machine or a queue writes it
+	Swept  func()             // says that a Keep may keep less
 
 	// Begin encodes a record, and passes it to Line.Begin.
 	Begin func(ctx context.Context, data []byte) (commit.Begun, error)
@@ -180,7 +180,7 @@ func (l *Log) Kept(epoch uint64, last segment.LSN) segment.LSN {
 	if l.Viewer != nil && !l.Chain.Rewinds.Is(epoch) {
 		return 0
 	}
-	return l.Chain.Rewinds.Kept(epoch, last)
+	return l.Chain.Rewinds.Unchanged(epoch, last)
 }
 
 // Behind returns how many bytes the log has after the first length bytes of segment id.
@@ -195,7 +195,7 @@ func (l *Log) Behind(id uint64, length int64) (n int64) {
 }
 
 // Release lets the log drop the segments before the one with that id, as far as keep is concerned.
-func (l *Log) Release(keep *chain.Keep, id uint64) error {
+func (l *Log) Release(keep *chain.SegmentHold, id uint64) error {
 	keep.From.Store(id)
 	if l.Line == nil {
 		return nil
@@ -210,5 +210,5 @@ func (l *Log) Release(keep *chain.Keep, id uint64) error {
 // KeepsOldest reports whether the log has its oldest segment only because an archive lacks it.
 func (l *Log) KeepsOldest() bool {
 	spent := l.Chain.Spent()
-	return len(spent) > 0 && slices.ContainsFunc(l.Chain.Keeps.All(), func(k *chain.Keep) bool { return k.From.Load() <= spent[0].ID })
+	return len(spent) > 0 && slices.ContainsFunc(l.Chain.Holds.All(), func(k *chain.SegmentHold) bool { return k.From.Load() <= spent[0].ID })
 }

@@ -39,7 +39,7 @@ func (s *Supply) start() {
 
 // due returns the number of jobs that may run now. Requires mu.
 func (s *Supply) due() int {
-	if s.mu.kept > 0 {
+	if s.mu.pauses > 0 {
 		return len(s.mu.seals)
 	}
 	return len(s.mu.seals) + len(s.mu.removals)
@@ -86,7 +86,7 @@ func (s *Supply) Await() {
 	}
 }
 
-// AwaitRemovals waits for the removals that are queued now, unless Keep holds them up. If ctx ends first, it returns its error.
+// AwaitRemovals waits for the removals that are queued now, unless PauseRemovals holds them up. If ctx ends first, it returns its error.
 func (s *Supply) AwaitRemovals(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() {
 		s.mu.Lock()

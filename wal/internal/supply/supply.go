@@ -57,7 +57,7 @@ type Supply struct {
 		sync.Mutex
 		seals     []func()
 		removals  []func()
-		kept      int             // calls of Keep that have not ended: removals wait
+		pauses    int             // calls of PauseRemovals that have not ended: removals wait
 		running   bool            // a goroutine runs the jobs
 		stillRead int             // removed files that a reader still uses
 		ended     uint64          // counts finished jobs, and removed files whose readers are done

@@ -9,7 +9,7 @@ import (
 // Edge is the end of the written ops, for readers of records that are not visible yet. Any goroutine may
 // read it under its lock.
 //
-// The leader overwrites the data of an op in Round.Buf only after the Edge has passed that op. So the
+// The leader overwrites the data of an op in Work.Buf only after the Edge has passed that op. So the
 // holder of the lock may read the data of all later ops there.
 type Edge struct {
 	sync.Mutex

@@ -42,7 +42,7 @@ func (t *Tail) classify(err error) error {
 }
 
 // writeFailed handles err, with which the op at index at could not be written. The drafts of that
-// op begin at start in the round's buffer. If again is true, the caller writes the op once more.
+// op begin at start in the turn's buffer. If again is true, the caller writes the op once more.
 // Otherwise cut says what was given up or, with cut nil, the Tail has failed.
 //
 // A full disk does not end the log. writeFailed clears the file after the last whole group, and
@@ -54,15 +54,15 @@ func (t *Tail) classify(err error) error {
 // truncation has written only to a new one.
 //
 // A write may find no space while files are being removed. Then writeFailed waits for their space
-// and returns again, once in a round. If the space could not be reserved, package supply has waited
+// and returns again, once in a turn. If the space could not be reserved, package supply has waited
 // already.
-func (t *Tail) writeFailed(r *Round, at, start int, err error) (cut *Cut, again bool) {
-	o := &r.Ops[at]
+func (t *Tail) writeFailed(work *Work, at, start int, err error) (cut *Cut, again bool) {
+	o := &work.Ops[at]
 	if supply.IsFatal(err) {
 		t.failed = err
 		return nil, false
 	}
-	again = !r.retried && t.handed >= o.Seq && t.supply.Frees()
+	again = !work.retried && t.handed >= o.Seq && t.supply.Frees()
 	unsure := false
 	if o.Truncate == TruncateNot {
 		left := t.endActive(err)
@@ -76,8 +76,8 @@ func (t *Tail) writeFailed(r *Round, at, start int, err error) (cut *Cut, again 
 	t.handed = t.written.seq
 	if again {
 		t.supply.Await()
-		r.retried = true
-		segment.Redraft(r.Buf[start:r.Ops[len(r.Ops)-1].End])
+		work.retried = true
+		segment.Redraft(work.Buf[start:work.Ops[len(work.Ops)-1].End])
 		return nil, true
 	}
 	cut = &Cut{From: o.Seq, Size: int64(o.End - start), Err: t.classify(err)}

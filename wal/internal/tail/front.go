@@ -188,30 +188,30 @@ func (t *Tail) TruncateFront(q *Request, first LSN) error {
 	if first < was || len(list) == 0 {
 		return nil
 	}
-	keep := len(list) - 1 // TruncateFront never removes the newest segment, since it has the meta
+	at := len(list) - 1 // TruncateFront never removes the newest segment, since it has the meta
 	var err error
 	if first <= t.written.last && len(list) > 1 {
-		keep, err = list.At(first)
+		at, err = list.At(first)
 	}
-	if errors.Is(err, segment.ErrUnreadable) { // keep may be a segment too early
+	if errors.Is(err, segment.ErrUnreadable) { // at may be a segment too early
 		err = nil
 	}
 	if t.needs != 0 && !t.newest().Written { // no new segment has the end, the salt and the meta yet
-		keep = min(keep, list.From(t.needs))
+		at = min(at, list.From(t.needs))
 	}
-	keep = t.chain.Keeps.Oldest(list, keep)
+	at = t.chain.Holds.Oldest(list, at)
 	switch {
-	case first == was && (err != nil || keep == 0):
+	case first == was && (err != nil || at == 0):
 		return nil
 	case err != nil:
 		return Unread("TruncateFront", first, err)
 	}
-	q.first, q.oldest = first, list[keep].ID
+	q.first, q.oldest = first, list[at].ID
 	return nil
 }
 
 // Sweep is TruncateFront to the first LSN that the log has. It drops the segments that a
-// [chain.Keep] no longer keeps.
+// [chain.SegmentHold] no longer needs.
 func (t *Tail) Sweep(q *Request) error { return t.TruncateFront(q, t.first()) }
 
 // Unread returns the error of a truncation to lsn if the segment with that record could not be
@@ -231,9 +231,9 @@ func (t *Tail) dropFront(first LSN, oldest uint64) {
 		t.chain.First.Store(first)
 		defer t.Events.Truncated(first, t.written.last)
 	}
-	if keep := t.next.Segments.From(oldest); keep > 0 {
-		dead := t.next.Segments[:keep]
-		t.next.Segments = slices.Clone(t.next.Segments[keep:])
+	if at := t.next.Segments.From(oldest); at > 0 {
+		dead := t.next.Segments[:at]
+		t.next.Segments = slices.Clone(t.next.Segments[at:])
 		t.chain.SetList(t.next.Segments)
 		t.remove(dead)
 	}

@@ -79,7 +79,7 @@ type Tail struct {
 	rekeys    bool      // FRONT and the meta may get the newest key: see codec.go
 	requests  []*Request
 
-	Round Round // the leader fills it in, and calls Write
+	Work Work // the leader fills it in, and calls Write
 
 	edge   Edge
 	syncer *Syncer

@@ -10,8 +10,8 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/supply"
 )
 
-// Round has the ops that the leader writes in one turn.
-type Round struct {
+// Work has the ops that the leader writes in one turn.
+type Work struct {
 	Buf  []byte // segment.GroupHeaderSize bytes of room, then the drafts of all ops
 	Ops  []Op
 	Sync bool // make these ops, and all earlier ones, durable
@@ -21,12 +21,12 @@ type Round struct {
 
 // Op is one append.
 type Op struct {
-	Seq     uint64 // its position in the stream
-	First   LSN    // of its first record; if it has none, of the next op's
-	Records int
-	End     int  // where its drafts end in Round.Buf
-	Waits   bool // a caller waits for it
-	Kept    bool // its records may take the space that the log leaves free
+	Seq           uint64 // its position in the stream
+	First         LSN    // of its first record; if it has none, of the next op's
+	Records       int
+	End           int  // where its drafts end in Work.Buf
+	Waits         bool // a caller waits for it
+	UsesKeptSpace bool // its records may take the space that the log leaves free
 
 	Truncate Truncation
 	Back     *segment.Pin // with TruncateBack: where the log ends after the truncation
@@ -43,11 +43,11 @@ const (
 	TruncateAll                    // drop all records
 )
 
-// Write writes the ops of Round, and syncs them if Round.Sync. If the disk was full or a file could
+// Write writes the ops of Work, and syncs them if Work.Sync. If the disk was full or a file could
 // not be made, Write returns a Cut. After any other error the Tail has failed, and Write returns
 // nil: see [Tail.State].
 func (t *Tail) Write() *Cut {
-	r := &t.Round
+	work := &t.Work
 	if t.failed == nil && t.syncer.Finished() {
 		t.failed = t.join()
 	}
@@ -55,23 +55,23 @@ func (t *Tail) Write() *Cut {
 		return nil
 	}
 	_ = t.restockFront() // after an error the active segment may still have room
-	t.rekeys = t.rekeys || len(r.Ops) > 0
+	t.rekeys = t.rekeys || len(work.Ops) > 0
 	start := segment.GroupHeaderSize
-	for done := 0; done < len(r.Ops); {
-		n, err := t.writeGroup(r, start, r.Ops[done:])
+	for done := 0; done < len(work.Ops); {
+		n, err := t.writeGroup(work, start, work.Ops[done:])
 		if err != nil {
-			if cut, again := t.writeFailed(r, done, start, err); !again {
+			if cut, again := t.writeFailed(work, done, start, err); !again {
 				return cut
 			}
 			continue
 		}
-		start = r.Ops[done+n-1].End
+		start = work.Ops[done+n-1].End
 		done += n
 		if t.Relaxed {
 			t.publish()
 		}
 	}
-	if r.Sync {
+	if work.Sync {
 		t.Sync()
 	}
 	if t.failed == nil {
@@ -88,9 +88,9 @@ func (t *Tail) Sync() {
 }
 
 // writeGroup writes one group, with as many of ops as fit, and returns how many those are. It is at
-// least one. Their drafts begin at start in r.Buf. writeGroup puts the group's header before them,
+// least one. Their drafts begin at start in work.Buf. writeGroup puts the group's header before them,
 // over bytes that were written already.
-func (t *Tail) writeGroup(r *Round, start int, ops []Op) (int, error) {
+func (t *Tail) writeGroup(work *Work, start int, ops []Op) (int, error) {
 	var used, room int64
 	if ops[0].Truncate == TruncateNot {
 		room = t.activeRoom(int64(ops[0].End - start))
@@ -107,7 +107,7 @@ func (t *Tail) writeGroup(r *Round, start int, ops []Op) (int, error) {
 		t.handed, t.written.seq = ops[n-1].Seq, ops[n-1].Seq
 		return n, nil
 	}
-	drafts := r.Buf[start-segment.GroupHeaderSize : end : end]
+	drafts := work.Buf[start-segment.GroupHeaderSize : end : end]
 	if err := t.allow(ops[:n], fresh, used+int64(len(drafts))); err != nil {
 		return 0, err
 	}
@@ -119,9 +119,9 @@ func (t *Tail) writeGroup(r *Round, start int, ops []Op) (int, error) {
 		if err := t.reserve(room, int64(len(drafts))); err != nil {
 			return 0, err
 		}
-		if end == len(r.Buf) && t.active.Header().Reused() { // no drafts follow that Write could overwrite
-			r.Buf = slices.Grow(r.Buf, segment.RestRoom)
-			drafts = r.Buf[start-segment.GroupHeaderSize : end]
+		if end == len(work.Buf) && t.active.Header().Reused() { // no drafts follow that Write could overwrite
+			work.Buf = slices.Grow(work.Buf, segment.RestRoom)
+			drafts = work.Buf[start-segment.GroupHeaderSize : end]
 		}
 		t.handed = ops[n-1].Seq
 		if err := t.active.Write(drafts); err != nil {
@@ -137,7 +137,7 @@ func (t *Tail) writeGroup(r *Round, start int, ops []Op) (int, error) {
 // may take that space: an engine needs truncations and metas to free more.
 func (t *Tail) allow(ops []Op, fresh bool, off int64) error {
 	switch {
-	case !slices.ContainsFunc(ops, func(o Op) bool { return o.Records > 0 && !o.Kept }):
+	case !slices.ContainsFunc(ops, func(o Op) bool { return o.Records > 0 && !o.UsesKeptSpace }):
 		return nil
 	case fresh:
 		return t.supply.Allow(nil, off)
@@ -152,7 +152,7 @@ func recordsIn(ops []Op) uint64 {
 }
 
 // fitting returns how many of ops go into one group, if its drafts may reach up to limit in
-// Round.Buf. It is at least one. A truncation always begins a group.
+// Work.Buf. It is at least one. A truncation always begins a group.
 func fitting(ops []Op, limit int64) int {
 	n := 1
 	for n < len(ops) && ops[n].Truncate == TruncateNot && int64(ops[n].End) <= limit {

@@ -13,9 +13,9 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
-// keeper is the goroutine that writes recaps and indexes, and reclaims space. Its work consists of
+// cleaner is the goroutine that writes recaps and indexes, and reclaims space. Its work consists of
 // steps. Each is an ordinary append to the log, so other appends wait for one step at most.
-type keeper struct {
+type cleaner struct {
 	ctx    context.Context // ends in Close
 	cancel context.CancelFunc
 	kicks  chan struct{} // holds one: there may be work
@@ -43,20 +43,20 @@ type keeper struct {
 	held    held
 }
 
-// due says at which values of the table's counters the keeper has work.
+// due says at which values of the table's counters the cleaner has work.
 type due struct{ written, dropped int64 }
 
 func (d due) reached(t *table) bool { return t.written >= d.written || t.dropped >= d.dropped }
 
-func (k *keeper) init() {
+func (k *cleaner) init() {
 	k.ctx, k.cancel = context.WithCancel(context.Background())
 	k.kicks, k.news = make(chan struct{}, 1), make(chan struct{}, 1)
 	k.done = make(chan struct{})
 	k.working = chansync.NewMutex()
 }
 
-// hooks returns the caller's hooks, with the keeper's added.
-func (k *keeper) hooks(caller wal.Hooks) wal.Hooks {
+// hooks returns the caller's hooks, with the cleaner's added.
+func (k *cleaner) hooks(caller wal.Hooks) wal.Hooks {
 	both := caller
 	both.Rotated = func(info wal.SegmentInfo) {
 		k.rotated.Store(true)
@@ -72,7 +72,7 @@ func (k *keeper) hooks(caller wal.Hooks) wal.Hooks {
 	return both
 }
 
-func (k *keeper) kick() { ring(k.kicks) }
+func (k *cleaner) kick() { ring(k.kicks) }
 
 func ring(bell chan<- struct{}) {
 	select {
@@ -81,26 +81,26 @@ func ring(bell chan<- struct{}) {
 	}
 }
 
-func (k *keeper) start(s *Set) {
+func (k *cleaner) start(s *Set) {
 	s.mu.due.written = s.mu.written + recapEvery
 	k.census = -1
 	go k.run(s)
 }
 
 // stop ends the goroutine and any Reclaim, and locks working for good.
-func (k *keeper) stop() {
+func (k *cleaner) stop() {
 	k.cancel()
 	<-k.done
 	k.working.Lock()
 }
 
-// After an error the keeper pauses, each time twice as long.
+// After an error the cleaner pauses, each time twice as long.
 const (
 	leastPause = 10 * time.Millisecond
 	mostPause  = time.Second
 )
 
-func (k *keeper) run(s *Set) {
+func (k *cleaner) run(s *Set) {
 	defer close(k.done)
 	for pause := leastPause; ; {
 		k.freed.Store(false)
@@ -135,7 +135,7 @@ func (k *keeper) run(s *Set) {
 }
 
 // sleep applies new ops until one of the channels calls for work. It returns false in Close.
-func (k *keeper) sleep(s *Set, kicks <-chan struct{}, retry, look <-chan time.Time) bool {
+func (k *cleaner) sleep(s *Set, kicks <-chan struct{}, retry, look <-chan time.Time) bool {
 	for {
 		select {
 		case <-k.news:
@@ -156,8 +156,8 @@ func (k *keeper) sleep(s *Set, kicks <-chan struct{}, retry, look <-chan time.Ti
 
 func (s *Set) withWorking(ctx context.Context, work func(context.Context) error) error {
 	select {
-	case s.keeper.working <- struct{}{}:
-		defer s.keeper.working.Unlock()
+	case s.cleaner.working <- struct{}{}:
+		defer s.cleaner.working.Unlock()
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -170,8 +170,8 @@ func (s *Set) withWorking(ctx context.Context, work func(context.Context) error)
 // noteWork notes the outcome of the background work, and logs when that begins to fail.
 func (s *Set) noteWork(err error) {
 	s.mu.Lock()
-	was := s.mu.keepErr
-	s.mu.keepErr = err
+	was := s.mu.cleanErr
+	s.mu.cleanErr = err
 	s.mu.Unlock()
 	if was == nil && passes(err) {
 		s.logger.Warn("streams: the background work has failed, and space may not come back; the set tries again", "err", err)
@@ -180,7 +180,7 @@ func (s *Set) noteWork(err error) {
 
 // work does all that is due.
 func (s *Set) work(ctx context.Context) error {
-	s.keeper.pace.grown.Store(0)
+	s.cleaner.pace.grown.Store(0)
 	if p := s.newest(); s.relaxed { // a truncation that nobody waits for may be on its way
 		_, _ = s.log.AppendBatch(&s.barrier)
 	} else {
@@ -193,7 +193,7 @@ func (s *Set) work(ctx context.Context) error {
 	if err := s.declareGivenUp(ctx); err != nil {
 		return err
 	}
-	if s.keeper.fragile || s.indexIsOlder(2, s.spareOps()) {
+	if s.cleaner.fragile || s.indexIsOlder(2, s.spareOps()) {
 		return s.saveIndex(ctx, false)
 	}
 	return s.recapIfDue(ctx, false)
@@ -219,10 +219,10 @@ func (s *Set) finish(ctx context.Context) error {
 // closeReclaimsFor is how long Close may reclaim space.
 const closeReclaimsFor = time.Second
 
-// reclaimAfterShortRun does the keeper's first work of this run, if Close has cut that short. Otherwise a program that always
+// reclaimAfterShortRun does the cleaner's first work of this run, if Close has cut that short. Otherwise a program that always
 // closes soon would never free a segment.
 func (s *Set) reclaimAfterShortRun(ctx context.Context) {
-	if s.keeper.census >= 0 {
+	if s.cleaner.census >= 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, closeReclaimsFor)
@@ -236,7 +236,7 @@ func (s *Set) indexIsOlder(part, spare int64) bool {
 	s.lock()
 	defer s.mu.Unlock()
 	index := 2*int64(len(s.mu.byID)) + s.mu.records/runLen
-	ops := int64(min(s.mu.applied+1-s.keeper.root.Start, math.MaxInt64))
+	ops := int64(min(s.mu.applied+1-s.cleaner.root.Start, math.MaxInt64))
 	return ops > index+spare+(s.mu.records+s.mu.described/opBytes)/part
 }
 

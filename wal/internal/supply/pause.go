@@ -4,17 +4,17 @@ import "sync"
 
 // This file keeps the files of the log in place while a checkpoint copies them.
 
-// Keep makes removals wait until end is called. So all files that the log has when Keep returns
+// PauseRemovals makes removals wait until end is called. So all files that the log has when PauseRemovals returns
 // stay where they are and as they are. Only a removal that already runs goes on. Nothing waits for
 // the removals: on a full disk an append then finds no space.
-func (s *Supply) Keep() (end func()) {
+func (s *Supply) PauseRemovals() (end func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.kept++
+	s.mu.pauses++
 	return sync.OnceFunc(func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.mu.kept--
+		s.mu.pauses--
 		s.start()
 	})
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/redo"
 )
 
-// kept has the segments that lack bytes which only the journal has. Their records stay until a later
+// owed has the segments that lack bytes which only the journal has. Their records stay until a later
 // Open has written them, or until Drop.
-type kept struct {
+type owed struct {
 	root string
 	why  map[target]error
 
@@ -26,44 +26,44 @@ type kept struct {
 	bySalt map[uint64][]target
 }
 
-func newKept(root string) kept {
-	return kept{root: root, why: map[target]error{}, byDir: map[string][]target{}, bySalt: map[uint64][]target{}}
+func newOwed(root string) owed {
+	return owed{root: root, why: map[target]error{}, byDir: map[string][]target{}, bySalt: map[uint64][]target{}}
 }
 
-func (k *kept) add(t target, why error) {
-	k.why[t] = why
-	k.bySalt[t.Salt] = append(k.bySalt[t.Salt], t)
-	for _, dir := range dirsAbove(t.Path(k.root)) {
-		k.byDir[dir] = append(k.byDir[dir], t)
+func (o *owed) add(t target, why error) {
+	o.why[t] = why
+	o.bySalt[t.Salt] = append(o.bySalt[t.Salt], t)
+	for _, dir := range dirsAbove(t.Path(o.root)) {
+		o.byDir[dir] = append(o.byDir[dir], t)
 	}
 }
 
-func (k *kept) remove(t target) {
-	delete(k.why, t)
-	if k.isEmpty() {
-		clear(k.byDir)
-		clear(k.bySalt)
+func (o *owed) remove(t target) {
+	delete(o.why, t)
+	if o.isEmpty() {
+		clear(o.byDir)
+		clear(o.bySalt)
 	}
 }
 
-func (k *kept) below(dir string) []target     { return k.current(k.byDir[dir]) }
-func (k *kept) withSalt(salt uint64) []target { return k.current(k.bySalt[salt]) }
+func (o *owed) below(dir string) []target     { return o.current(o.byDir[dir]) }
+func (o *owed) withSalt(salt uint64) []target { return o.current(o.bySalt[salt]) }
 
-// current returns the segments of an index that are still kept, in order.
-func (k *kept) current(indexed []target) []target {
-	list := slices.DeleteFunc(slices.Clone(indexed), func(t target) bool { return k.why[t] == nil })
+// current returns the segments of an index that are still owed, in order.
+func (o *owed) current(indexed []target) []target {
+	list := slices.DeleteFunc(slices.Clone(indexed), func(t target) bool { return o.why[t] == nil })
 	slices.SortFunc(list, target.Compare)
 	return slices.Compact(list)
 }
 
-func (k *kept) isEmpty() bool { return len(k.why) == 0 }
+func (o *owed) isEmpty() bool { return len(o.why) == 0 }
 
-// firstError returns why the segment with the lowest name is kept, or nil.
-func (k *kept) firstError() error {
-	if k.isEmpty() {
+// firstError returns why the segment with the lowest name is owed, or nil.
+func (o *owed) firstError() error {
+	if o.isEmpty() {
 		return nil
 	}
-	return k.why[slices.MinFunc(slices.Collect(maps.Keys(k.why)), target.Compare)]
+	return o.why[slices.MinFunc(slices.Collect(maps.Keys(o.why)), target.Compare)]
 }
 
 func dirsAbove(path string) (dirs []string) {
@@ -73,8 +73,8 @@ func dirsAbove(path string) (dirs []string) {
 	return dirs
 }
 
-// keep notes that a segment lacks bytes that only the journal has.
-func (j *Journal) keep(t target, cause error) {
+// owe notes that a segment lacks bytes that only the journal has.
+func (j *Journal) owe(t target, cause error) {
 	path := t.Path(j.root)
 	err := fmt.Errorf("journal: it has records that %s lacks, and keeps them for the next start: %w", path, cause)
 	if errors.Is(cause, fs.ErrNotExist) && kind.IsServer(j.files, j.root) {
@@ -89,56 +89,56 @@ func (j *Journal) keep(t target, cause error) {
 	j.options.Logger.Error("journal: a segment cannot be written", "err", err)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.mu.kept.add(t, err)
+	j.mu.owed.add(t, err)
 }
 
-func (j *Journal) keepsNothing() bool {
+func (j *Journal) owesNothing() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.mu.kept.isEmpty()
+	return j.mu.owed.isEmpty()
 }
 
-// keptBelow returns the kept segments below dir, which is absolute.
-func (j *Journal) keptBelow(dir string) []target {
-	if j.keepsNothing() {
+// owedBelow returns the owed segments below dir, which is absolute.
+func (j *Journal) owedBelow(dir string) []target {
+	if j.owesNothing() {
 		return nil
 	}
 	name, isBelow := redo.NameBelow(j.place.RealPath, vfs.RealPath(j.files, dir))
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	list := j.mu.kept.below(dir)
+	list := j.mu.owed.below(dir)
 	if len(list) == 0 && isBelow {
-		list = j.mu.kept.below(filepath.Join(j.root, name))
+		list = j.mu.owed.below(filepath.Join(j.root, name))
 	}
 	return list
 }
 
-func (j *Journal) allKept() []target {
+func (j *Journal) allOwed() []target {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return slices.Collect(maps.Keys(j.mu.kept.why))
+	return slices.Collect(maps.Keys(j.mu.owed.why))
 }
 
-func (j *Journal) whyKept(t target) error {
+func (j *Journal) whyOwed(t target) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.mu.kept.why[t]
+	return j.mu.owed.why[t]
 }
 
-// checkNotKept returns an error if the journal keeps records for the log in dir, under any name.
-func (j *Journal) checkNotKept(dir string) error {
-	if j.keepsNothing() {
+// checkNotOwed returns an error if the journal keeps records for the log in dir, under any name.
+func (j *Journal) checkNotOwed(dir string) error {
+	if j.owesNothing() {
 		return nil
 	}
-	if list := j.keptBelow(dir); len(list) > 0 {
-		return j.whyKept(list[0])
+	if list := j.owedBelow(dir); len(list) > 0 {
+		return j.whyOwed(list[0])
 	}
-	return redo.EachSegment(j.files, dir, j.allKept, func(path string, salt uint64) error {
+	return redo.EachSegment(j.files, dir, j.allOwed, func(path string, salt uint64) error {
 		j.mu.Lock()
-		copies := j.mu.kept.withSalt(salt)
+		copies := j.mu.owed.withSalt(salt)
 		j.mu.Unlock()
 		for _, t := range copies {
-			if why := j.whyKept(t); why != nil && t.IsAt(j.files, j.root, path) {
+			if why := j.whyOwed(t); why != nil && t.IsAt(j.files, j.root, path) {
 				// why is not wrapped: fs.ErrNotExist would say that dir has no log.
 				return fmt.Errorf("%w: %s had another path when it was written: %v", wal.ErrNeedsJournal, dir, why)
 			}
@@ -154,8 +154,8 @@ func (j *Journal) Awaits(dir string) error {
 	if err != nil {
 		return err
 	}
-	if list := j.keptBelow(dir); len(list) > 0 {
-		return j.whyKept(list[0])
+	if list := j.owedBelow(dir); len(list) > 0 {
+		return j.whyOwed(list[0])
 	}
 	return nil
 }
@@ -168,12 +168,12 @@ func (j *Journal) Drop(dir string) error {
 	if err != nil {
 		return err
 	}
-	for _, t := range j.keptBelow(dir) {
+	for _, t := range j.owedBelow(dir) {
 		if _, err := j.append(t.Record(redo.KindCancel), nil); err != nil {
 			return fmt.Errorf("journal: %w", err)
 		}
 		j.mu.Lock()
-		j.mu.kept.remove(t)
+		j.mu.owed.remove(t)
 		j.plan()
 		j.mu.Unlock()
 	}
@@ -182,9 +182,9 @@ func (j *Journal) Drop(dir string) error {
 
 // checkNotAwaited returns an error if the journal keeps records of a segment in dir itself.
 func (j *Journal) checkNotAwaited(dir string) error {
-	for _, t := range j.keptBelow(dir) {
+	for _, t := range j.owedBelow(dir) {
 		if filepath.Dir(t.Path(j.root)) == dir {
-			return j.whyKept(t)
+			return j.whyOwed(t)
 		}
 	}
 	return nil
