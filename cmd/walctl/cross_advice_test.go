@@ -2,7 +2,6 @@ package main
 
 import (
 	"regexp"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -13,7 +12,6 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/journal"
 	"github.com/tidemark/tidemark/wal/streams"
 )
 
@@ -160,91 +158,6 @@ func TestLostNewestSegmentIsMissing(t *testing.T) {
 	})
 }
 
-// journalOfEast returns the journal root/journal and its log root/east with two records, closed and as a kill leaves them.
-func journalOfEast(t *testing.T) (closed, killed *memfs.Mem) {
-	closed = memfs.NewMem()
-	j := must(journal.Open("root", &journal.Options{FS: closed, Sharing: journal.Always}))
-	l := must(wal.Open("root/east", &wal.Options{FS: j.FS()}))
-	appendAll(t, l, "first")
-	require.NoError(t, j.Checkpoint())
-	appendAll(t, l, "second")
-	killed = closed.Clone()
-	require.NoError(t, l.Close())
-	require.NoError(t, j.Close())
-	return closed, killed
-}
-
-// lastInEast opens the journal and its log.
-func lastInEast(t *testing.T, o *journal.Options) wal.LSN {
-	j := must(journal.Open("root", o))
-	defer j.Close()
-	l := must(wal.Open("root/east", &wal.Options{FS: j.FS()}))
-	defer l.Close()
-	return l.LastLSN()
-}
-
-func TestJournalThatHasLostItsMetaOpensAfterTheAdvice(t *testing.T) {
-	inStillTime(t, func(t *testing.T) {
-		fsys, _ := journalOfEast(t)
-		for _, name := range must(fsys.List("root/journal")) {
-			if strings.HasSuffix(name, ".seg") {
-				write(t, fsys, "root/journal/"+name, nil)
-			}
-		}
-		require.Contains(t, obey(t, fsys, "root/journal"), "A log that was closed loses nothing")
-		require.EqualValues(t, 2, lastInEast(t, &journal.Options{FS: fsys}))
-	})
-}
-
-func TestImportedJournalCompletesItsLogsAfterOneConsent(t *testing.T) {
-	inStillTime(t, func(t *testing.T) {
-		_, fsys := journalOfEast(t)
-		answers(t, fsys, "recover root/journal out", exitSound, "")
-		answers(t, fsys, "import out new", exitSound, "")
-		removeJournal(t, fsys)
-		for _, name := range must(fsys.List("new")) {
-			write(t, fsys, "root/journal/"+name, read(t, fsys, "new/"+name))
-		}
-		require.EqualValues(t, 2, lastInEast(t, &journal.Options{FS: fsys, AcceptLoss: true}))
-		require.NoError(t, startNode(fsys, "root/east"))
-	})
-}
-
-func TestRepairBeforeARestoreKeepsWhatOnlyTheJournalHas(t *testing.T) {
-	var fsys vfs.FS
-	inStillTime(t, func(t *testing.T) { _, fsys = journalOfEast(t) })
-	answers(t, fsys, "repair root/east", exitSound, "")
-	removeJournal(t, fsys)
-	answers(t, fsys, "cat root/east 2", exitSound, "second")
-}
-
-func removeJournal(t *testing.T, fsys vfs.FS) {
-	for _, name := range must(fsys.List("root/journal")) {
-		remove(t, fsys, "root/journal/"+name)
-	}
-}
-
-func TestNodeThatLosesRecordsWithItsJournalWantsConsent(t *testing.T) {
-	for _, giveUp := range []func(vfs.FS){
-		func(fsys vfs.FS) {
-			removeJournal(t, fsys)
-			answers(t, fsys, "drop root", exitSound, "lost its vote")
-		},
-		func(fsys vfs.FS) {
-			const first = "root/journal/0000000000000001.seg"
-			write(t, fsys, first, read(t, fsys, first)[:4200])
-			require.Contains(t, obey(t, fsys, "root/journal"), "may lose its vote")
-		},
-	} {
-		var fsys vfs.FS
-		inStillTime(t, func(t *testing.T) { _, fsys = journalOfEast(t) })
-		giveUp(fsys)
-		j := must(journal.Open("root", &journal.Options{FS: fsys}))
-		require.ErrorIs(t, startNode(j.FS(), "root/east"), wal.ErrRestored, "the node starts without its newest records")
-		require.NoError(t, j.Close())
-	}
-}
-
 func TestImportKeepsWhatMarksACopyOfANode(t *testing.T) {
 	fsys := voter(t)
 	answers(t, fsys, "backup log backup", exitSound, "")
@@ -280,13 +193,6 @@ func TestFailedGiveUpLeavesANodeThatACopyCanRepair(t *testing.T) {
 	require.NoError(t, startNode(fsys, dir))
 }
 
-func TestBackupSaysWhatItLacksOfAnOwner(t *testing.T) {
-	fsys := memfs.NewMem()
-	runStore(t, dir, onLog(fsys), 0, "first")
-	answers(t, fsys, "backup log backup", exitSound, "use Machine.Checkpoint")
-	require.Empty(t, walctl(smallMachine(t), "", "backup", dir, "backup").errors)
-}
-
 func TestSetSaysWhatItKeepsAndWhichNameIsLost(t *testing.T) {
 	inStillTime(t, func(t *testing.T) {
 		fsys := memfs.NewMem()
@@ -308,11 +214,4 @@ func TestSetSaysWhatItKeepsAndWhichNameIsLost(t *testing.T) {
 		_, err := streams.Open(dir, &streams.Options{Log: wal.Options{FS: fsys, RefuseRestored: true}})
 		require.ErrorIs(t, err, wal.ErrRestored)
 	})
-}
-
-func setMeta(t *testing.T, l *wal.Log, meta string) {
-	var b wal.Batch
-	b.SetMeta([]byte(meta))
-	_, err := l.AppendBatch(&b)
-	require.NoError(t, err)
 }

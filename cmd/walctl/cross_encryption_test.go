@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/testkit/codectest"
-	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -53,14 +52,6 @@ func encrypted(t *testing.T) *memfs.Mem {
 		require.NoError(t, l.Close())
 	})
 	return fsys
-}
-
-// succeeds runs a command line that must exit with 0, and returns its output.
-func succeeds(t *testing.T, fsys vfs.FS, args ...string) string {
-	t.Helper()
-	r := walctl(fsys, "", args...)
-	require.Zero(t, r.exit, "%s: %s%s", args, r.out, r.errors)
-	return r.out
 }
 
 func TestLookAtAnEncryptedLog(t *testing.T) {

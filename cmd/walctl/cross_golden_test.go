@@ -10,10 +10,6 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-func TestHelpSaysWhatThereIs(t *testing.T) {
-	golden(t, "help", session(memfs.NewMem(), "help", "version -h"))
-}
-
 // everything returns a log with a batch, metas, truncations at both ends, a rotation, and a
 // segment made in advance.
 func everything(t *testing.T) *memfs.Mem {
@@ -43,15 +39,6 @@ func TestLogWithEverythingInIt(t *testing.T) {
 	inFixedWorld(t, func(t *testing.T) {
 		fsys := everything(t)
 		golden(t, "everything", session(fsys, "ls log", "dump log", "dump -groups log", "verify log"))
-	})
-}
-
-func TestDumpOfAPart(t *testing.T) {
-	inFixedWorld(t, func(t *testing.T) {
-		fsys := threeSegments(t)
-		require.NoError(t, fsys.Rename(path(2), "some.file"))
-		golden(t, "part", session(fsys, "dump -n 1 some.file", "dump some.file -x -from 4",
-			"dump -from 6 log", "dump log -n 0", "ls log", "verify log"))
 	})
 }
 
@@ -91,18 +78,5 @@ func TestDamagedSegment(t *testing.T) {
 		flip(t, fsys, path(2), "four")
 		write(t, fsys, "log/notes.txt", nil)
 		golden(t, "damaged", session(fsys, "ls log", "dump log", "dump -groups log", "verify log"))
-	})
-}
-
-func TestAppendSaysHowMuchIsDurable(t *testing.T) {
-	inFixedWorld(t, func(t *testing.T) {
-		fsys := memfs.NewMem()
-		r := walctl(fsys, "a\nb\r\n\nlast, without newline", "append", "-raw", dir)
-		require.Equal(t, result{0, "durable: records 1 to 4; 24 B in 0s, 4000000 lines a second\n", ""}, r)
-		r = walctl(fsys, "5\n6\n7\n", "append", "-batch", "2", "--", dir)
-		require.Equal(t, result{0, "durable: records 5 to 7; 3 B in 0s, 3000000 lines a second\n", ""}, r)
-		r = walctl(fsys, "", "append", dir)
-		require.Equal(t, result{0, "no lines to append\n", ""}, r)
-		golden(t, "appended", session(fsys, "dump log"))
 	})
 }

@@ -5,29 +5,26 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/compare"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
 )
-
-// process returns walctl as a process of its own.
-func process(line ...string) *exec.Cmd {
-	c := exec.Command(os.Args[0], "-test.run", "^TestIsWalctl$")
-	c.Env = append(os.Environ(), "WALCTL_LINE="+strings.Join(line, "\n"), "GORACE=atexit_sleep_ms=0") // the default is a second
-	return c
-}
 
 const (
 	loadWriters = 8
@@ -178,4 +175,98 @@ func TestLogUnderLoad(t *testing.T) {
 	require.NoError(t, copied.Close())
 	t.Logf("%d records in %v; %d rounds of ls, stats, verify, backup and diff; verify found %d writes under way",
 		last, time.Since(began).Round(time.Second/10), rounds, torn)
+}
+
+// A writer may remove a segment after walctl has listed the directory.
+func TestSegmentRemovedMeanwhileIsNoError(t *testing.T) {
+	for _, cmd := range []string{"ls", "dump", "verify"} {
+		for at := range 2 {
+			fsys := memfs.NewFaulty(threeSegments(t))
+			fsys.Set(memfs.Fault{At: at, Err: fs.ErrNotExist, Match: func(c vfs.Call) bool { return c.Op == vfs.Open && c.Name == path(1) }})
+			r := walctl(fsys, "", cmd, dir)
+			require.Equal(t, 0, r.exit, "%s, %d: %s%s", cmd, at, r.out, r.errors)
+		}
+	}
+}
+
+// walctl runs on the operating system while a writer appends, rotates and truncates.
+func TestLookingBesideALiveWriter(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "log")
+	l, err := wal.Open(dir, &wal.Options{SegmentSize: 8 << 10})
+	require.NoError(t, err)
+	_, err = l.Append([]byte("first"))
+	require.NoError(t, err)
+	stop, done := make(chan struct{}), make(chan error, 1)
+	go func() {
+		for n := 0; ; n++ {
+			select {
+			case <-stop:
+				done <- nil
+				return
+			default:
+			}
+			_, err := l.Append([]byte(strings.Repeat("x", n%700)))
+			if err == nil && n%50 == 49 {
+				err = l.TruncateFront(l.LastLSN() - 20)
+			}
+			if err != nil {
+				done <- err
+				return
+			}
+		}
+	}()
+	for n := range liveRounds(t) {
+		for _, cmd := range []string{"ls", "dump", "stats", "verify"} {
+			var out, errs strings.Builder
+			exit := run([]string{cmd, dir}, nil, &out, &errs)
+			allowed := []int{0}
+			if cmd == "verify" {
+				allowed = []int{0, 3} // 3 if the writer is slower than the two looks
+			}
+			require.True(t, slices.Contains(allowed, exit), "%d: %s: exit %d: %s%s", n, cmd, exit, out.String(), errs.String())
+		}
+		var out, errs strings.Builder
+		exit := run([]string{"diff", dir, dir}, nil, &out, &errs)
+		require.True(t, exit == exitSound || exit == exitDiffers, "exit %d: %s%s", exit, out.String(), errs.String())
+		require.NotRegexp(t, "(?m)^(data|batches|A:|B:)", out.String(), "one is only read later than the other")
+	}
+	close(stop)
+	require.NoError(t, <-done)
+	require.NoError(t, l.Close())
+	require.Equal(t, 0, run([]string{"verify", dir}, nil, io.Discard, io.Discard))
+}
+
+// The writer replaces all segments before each call that the command makes, in turn.
+func TestReadersGoOnIfTheWriterDropsEverySegment(t *testing.T) {
+	for line, want := range map[string]string{
+		"dump log":              `(?s)^record 1,.*record 4,|^(record [12],.*)?(truncated.*)?record 6,.*record 8,`,
+		"dump -last 2 log":      `(?s)^record 3,.*record 4,|record 7,.*record 8,`,
+		"dump -follow -n 1 log": `(?s)^record 1,|record 6,`,
+		"stats log":             `(?m)^records +[1-9]`,
+	} {
+		for call, reached := 1, true; reached; call += scale.Pick(t, 3, 1, 1, 1) {
+			synctest.Test(t, func(t *testing.T) {
+				mem, calls := memfs.NewMem(), 0
+				l := open(t, mem)
+				defer l.Close()
+				appendAll(t, l, "1", "2")
+				require.NoError(t, l.Rotate())
+				appendAll(t, l, "3", "4")
+				synctest.Wait()
+				r := walctl(vfs.Wrap(mem, func(c vfs.Call, do func(int) (int, error)) (int, error) {
+					if calls++; calls == call {
+						appendAll(t, l, "5")
+						require.NoError(t, l.Rotate())
+						appendAll(t, l, "6", "7", "8")
+						require.NoError(t, l.TruncateFront(6))
+						synctest.Wait()
+					}
+					return do(int(c.Size))
+				}), "", strings.Fields(line)...)
+				reached = calls >= call
+				require.Equal(t, exitSound, r.exit, "%s, call %d: %s", line, call, r.errors)
+				require.Regexp(t, want, r.out, "%s, call %d", line, call)
+			})
+		}
+	}
 }

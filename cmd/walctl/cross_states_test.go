@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -133,13 +132,6 @@ func TestEveryCommandHasAGolden(t *testing.T) {
 	shown := slices.Concat(looks, saves, changes, otherGoldens)
 	for _, c := range all() {
 		require.True(t, slices.ContainsFunc(shown, func(line string) bool { return strings.Fields(line)[0] == c.name }), c.name)
-	}
-}
-
-func copyDir(t *testing.T, from vfs.FS, fromDir string, to vfs.FS, toDir string) {
-	require.NoError(t, to.Mkdir(toDir))
-	for _, name := range must(from.List(fromDir)) {
-		write(t, to, toDir+"/"+name, read(t, from, fromDir+"/"+name))
 	}
 }
 

@@ -1,11 +1,9 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,17 +16,6 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 )
-
-// printed returns what print writes as text, and then as JSON.
-func printed(t *testing.T, print func(printer) error) string {
-	var out bytes.Buffer
-	for _, asJSON := range []bool{false, true} {
-		p := printer{stdout: bufio.NewWriter(&out), json: asJSON}
-		require.NoError(t, print(p))
-		require.NoError(t, p.stdout.Flush())
-	}
-	return out.String()
-}
 
 func TestDoctorPrintsVerdictFindingsAndOptions(t *testing.T) {
 	good := probe.Facts{System: "linux", Cost: probe.Cost{Synced: 120 * time.Microsecond, Unsynced: 4 * time.Microsecond},
@@ -69,22 +56,6 @@ func TestDoctorWarnsOfF2FSUntilTheLogMoves(t *testing.T) {
 	for _, advised := range []string{"ext4", "xfs"} {
 		require.Contains(t, on(advised), `"verdict":"ok"`)
 	}
-}
-
-func TestFsyncTestPrintsTables(t *testing.T) {
-	r := diskResult{
-		verdict: syncVerdict{Dir: "/srv", Real: true, Sync: 117_300, one: 8412.3, many: 307_812, writers: 64},
-		times: []syncTimes{
-			{Way: "append, fsync", PerSecond: 5012.25, P50: 195_000, P90: 230_000, P99: 1_200_000, P999: 9_000_000, Max: 1_100_000_000},
-			{Way: "written before, O_DIRECT|O_DSYNC", Error: "invalid argument"},
-		},
-		rates: []appendRate{{Writers: 1, PerSecond: 8412.3, Limit: 8525}, {Writers: 64, PerSecond: 307_812, Limit: 545_610}},
-	}
-	s := printed(t, func(out printer) error { return printDisk(out, r) })
-	r.verdict.Real, r.times, r.rates = false, nil, []appendRate{{Writers: 1, PerSecond: 2_000_000}}
-	s += printed(t, func(out printer) error { return printDisk(out, r) })
-	golden(t, "fsync-test", s)
-	requireDocumented(t, "$ walctl fsync-test \n"+s)
 }
 
 // TestProbesLeaveALogAlone runs both commands in the directory of a log in use.
@@ -141,8 +112,4 @@ func TestProbesThatCannotRun(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, left)
 	}
-}
-
-func TestCauseIsTheInnermostError(t *testing.T) {
-	require.Equal(t, "boom", cause(&os.PathError{Op: "open", Path: "x", Err: errors.New("boom")}))
 }

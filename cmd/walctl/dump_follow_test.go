@@ -232,41 +232,6 @@ func TestFollowBesideALiveWriter(t *testing.T) {
 	}
 }
 
-// The writer replaces all segments before each call that the command makes, in turn.
-func TestReadersGoOnIfTheWriterDropsEverySegment(t *testing.T) {
-	for line, want := range map[string]string{
-		"dump log":              `(?s)^record 1,.*record 4,|^(record [12],.*)?(truncated.*)?record 6,.*record 8,`,
-		"dump -last 2 log":      `(?s)^record 3,.*record 4,|record 7,.*record 8,`,
-		"dump -follow -n 1 log": `(?s)^record 1,|record 6,`,
-		"stats log":             `(?m)^records +[1-9]`,
-	} {
-		for call, reached := 1, true; reached; call += scale.Pick(t, 3, 1, 1, 1) {
-			synctest.Test(t, func(t *testing.T) {
-				mem, calls := memfs.NewMem(), 0
-				l := open(t, mem)
-				defer l.Close()
-				appendAll(t, l, "1", "2")
-				require.NoError(t, l.Rotate())
-				appendAll(t, l, "3", "4")
-				synctest.Wait()
-				r := walctl(vfs.Wrap(mem, func(c vfs.Call, do func(int) (int, error)) (int, error) {
-					if calls++; calls == call {
-						appendAll(t, l, "5")
-						require.NoError(t, l.Rotate())
-						appendAll(t, l, "6", "7", "8")
-						require.NoError(t, l.TruncateFront(6))
-						synctest.Wait()
-					}
-					return do(int(c.Size))
-				}), "", strings.Fields(line)...)
-				reached = calls >= call
-				require.Equal(t, exitSound, r.exit, "%s, call %d: %s", line, call, r.errors)
-				require.Regexp(t, want, r.out, "%s, call %d", line, call)
-			})
-		}
-	}
-}
-
 // slowOutput is a terminal that takes its first write only once release is closed.
 type slowOutput struct {
 	output

@@ -1,13 +1,16 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"crypto/rand"
 	"flag"
+	"fmt"
 	"io"
 	mathrand "math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -20,9 +23,6 @@ import (
 	"github.com/tidemark/tidemark/internal/testkit/need"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
-	"github.com/tidemark/tidemark/internal/vfs/memfs"
-	"github.com/tidemark/tidemark/segment"
-	"github.com/tidemark/tidemark/wal"
 )
 
 var update = flag.Bool("update", false, "write the files in testdata anew")
@@ -102,100 +102,6 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-const dir = "log"
-
-// open opens the log in dir with small segments.
-func open(t *testing.T, fsys vfs.FS) *wal.Log {
-	l, err := wal.Open(dir, &wal.Options{FS: fsys, SegmentSize: 8 << 10})
-	require.NoError(t, err)
-	return l
-}
-
-func appendAll(t *testing.T, l *wal.Log, records ...string) {
-	for _, r := range records {
-		_, err := l.Append([]byte(r))
-		require.NoError(t, err)
-	}
-}
-
-// threeSegments returns a file system with a log that was closed cleanly. Its segments 1 to 3
-// have two records each, 1 to 6.
-func threeSegments(t *testing.T) *memfs.Mem {
-	fsys := memfs.NewMem()
-	inStillTime(t, func(t *testing.T) {
-		l := open(t, fsys)
-		appendAll(t, l, "one", "two")
-		require.NoError(t, l.Rotate())
-		appendAll(t, l, "three", "four")
-		require.NoError(t, l.Rotate())
-		appendAll(t, l, "five", "six")
-		require.NoError(t, l.Close())
-	})
-	return fsys
-}
-
-// crashed returns a file system with a log of one segment, as the process left it when it died.
-// The last record was acknowledged, but no watermark covers it yet.
-func crashed(t *testing.T, records ...string) *memfs.Mem {
-	var left *memfs.Mem
-	inStillTime(t, func(t *testing.T) {
-		fsys := memfs.NewMem()
-		// The segment is so large that the log does not make the next one yet.
-		l, err := wal.Open(dir, &wal.Options{FS: fsys, SegmentSize: 64 << 10})
-		require.NoError(t, err)
-		appendAll(t, l, records...)
-		require.NoError(t, l.TruncateFront(1)) // drops nothing, and FRONT names the segment
-		left = fsys.Clone()
-		require.NoError(t, l.Close())
-	})
-	return left
-}
-
-func path(id uint64) string { return segment.Path(dir, id) }
-
-func read(t *testing.T, fsys vfs.FS, name string) []byte {
-	f, err := fsys.Open(name, vfs.ReadOnly)
-	require.NoError(t, err)
-	defer f.Close()
-	info, err := f.Stat()
-	require.NoError(t, err)
-	b := make([]byte, info.Size)
-	if _, err = f.ReadAt(b, 0); err != io.EOF {
-		require.NoError(t, err)
-	}
-	return b
-}
-
-// write replaces the content of a file with b.
-func write(t *testing.T, fsys vfs.FS, name string, b []byte) {
-	f, err := fsys.Open(name, vfs.ReadWrite)
-	if err != nil {
-		f, err = fsys.Create(name)
-	}
-	require.NoError(t, err)
-	defer f.Close()
-	require.NoError(t, f.Truncate(int64(len(b))))
-	_, err = f.WriteAt(b, 0)
-	require.NoError(t, err)
-}
-
-// flip changes one bit in the first record or meta that is text, or ends with it. Zeros fill the last
-// 8 bytes of a frame: without two of them a checksum could be taken for a short text.
-func flip(t *testing.T, fsys vfs.FS, name, text string) {
-	b := read(t, fsys, name)
-	at := bytes.Index(b, []byte(text+"\x00\x00"))
-	require.GreaterOrEqual(t, at, 0, "%s is not in %s", text, name)
-	b[at] ^= 1
-	write(t, fsys, name, b)
-}
-
-// zero clears the bytes from offset from up to offset to.
-func zero(t *testing.T, fsys vfs.FS, name string, from, to int) {
-	b := read(t, fsys, name)
-	clear(b[from:min(to, len(b))])
-	write(t, fsys, name, b)
-}
-
 // golden compares got with the file in testdata. For invalid UTF-8, encoding/json writes U+FFFD as an
 // escape up to Go 1.26, and as itself from Go 1.27 on. Both mean the same, and the files have the escape.
 func golden(t *testing.T, name, got string) {
@@ -227,4 +133,64 @@ func session(fsys vfs.FS, lines ...string) string {
 		}
 	}
 	return s.String()
+}
+
+// succeeds runs a command line that must exit with 0, and returns its output.
+func succeeds(t *testing.T, fsys vfs.FS, args ...string) string {
+	t.Helper()
+	r := walctl(fsys, "", args...)
+	require.Zero(t, r.exit, "%s: %s%s", args, r.out, r.errors)
+	return r.out
+}
+
+// answers runs a command line, and checks its exit code and a part of its output.
+func answers(t *testing.T, fsys vfs.FS, line string, exit int, part string) {
+	t.Helper()
+	r := walctl(fsys, typed, strings.Fields(line)...)
+	require.Contains(t, r.out+r.errors, part, line)
+	require.Equal(t, exit, r.exit, "%s: %s", line, r.out+r.errors)
+	require.NotContains(t, r.out+r.errors, "RESERVE", line)
+}
+
+// withStore is session for lines in which STORE is the directory store.
+func withStore(fsys vfs.FS, store string, lines ...string) string {
+	var text strings.Builder
+	for _, line := range lines {
+		args := strings.Fields(line)
+		for i := range args {
+			args[i] = strings.ReplaceAll(args[i], "STORE", store)
+		}
+		r := walctl(fsys, typed, args...)
+		fmt.Fprintf(&text, "$ walctl %s\n%s%sexit %d\n\n", line, r.out, r.errors, r.exit)
+	}
+	shown := writerName.ReplaceAllString(text.String(), "writer: HOST:$1")
+	return strings.NewReplacer(strings.ReplaceAll(store, `\`, `\\`), "STORE", store, "STORE", filepath.ToSlash(store), "STORE").Replace(shown)
+}
+
+// printed returns what print writes as text, and then as JSON.
+func printed(t *testing.T, print func(printer) error) string {
+	var out bytes.Buffer
+	for _, asJSON := range []bool{false, true} {
+		p := printer{stdout: bufio.NewWriter(&out), json: asJSON}
+		require.NoError(t, print(p))
+		require.NoError(t, p.stdout.Flush())
+	}
+	return out.String()
+}
+
+// process returns walctl as a process of its own.
+func process(line ...string) *exec.Cmd {
+	c := exec.Command(os.Args[0], "-test.run", "^TestIsWalctl$")
+	c.Env = append(os.Environ(), "WALCTL_LINE="+strings.Join(line, "\n"), "GORACE=atexit_sleep_ms=0") // the default is a second
+	return c
+}
+
+// TestIsWalctl is not a test: it is the program itself, for tests that need a process.
+func TestIsWalctl(t *testing.T) {
+	line, ok := os.LookupEnv("WALCTL_LINE")
+	if !ok {
+		t.Skip("only for other tests")
+	}
+	os.Args = append([]string{"walctl"}, strings.Split(line, "\n")...)
+	main()
 }

@@ -1,43 +1,20 @@
 package main
 
 import (
-	"bytes"
-	"context"
 	"errors"
-	"io"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 )
-
-// contents returns what a program sees of a log: first LSN, records with their batches, and meta.
-func contents(t *testing.T, fsys vfs.FS, dir string) string {
-	l, err := wal.Open(dir, &wal.Options{FS: fsys, ReadOnly: true})
-	require.NoError(t, err)
-	defer l.Close()
-	var s strings.Builder
-	s.WriteString(words.Span(l.FirstLSN(), l.LastLSN()) + ":")
-	for r, err := range l.Records(l.FirstLSN()) {
-		require.NoError(t, err)
-		s.WriteString(" " + string(r.Data) + map[bool]string{true: "+"}[r.More])
-	}
-	return s.String() + " meta " + string(l.Meta())
-}
-
-func removeDir(t *testing.T, fsys vfs.FS, dir string) {
-	for _, name := range must(fsys.List(dir)) {
-		remove(t, fsys, dir+"/"+name)
-	}
-	remove(t, fsys, dir)
-}
 
 // batches returns a log that begins at LSN 3 and has two batches with metas.
 func batches(t *testing.T) *memfs.Mem {
@@ -161,34 +138,6 @@ func TestImportChangesNothingThatIsThere(t *testing.T) {
 	})
 }
 
-// interrupting is an input that ends the context of the command at its third read.
-type interrupting struct {
-	io.Reader
-	reads int
-	stop  func()
-}
-
-func (i *interrupting) Read(p []byte) (int, error) {
-	if i.reads++; i.reads == 3 {
-		i.stop()
-	}
-	return i.Reader.Read(p[:min(len(p), 100)])
-}
-
-func TestInterruptedCommandLeavesNothing(t *testing.T) {
-	inStillTime(t, func(t *testing.T) {
-		fsys := batches(t)
-		saved := walctl(fsys, "", "export", dir, "-").out
-		before := fsys.Hash()
-		ctx, stop := context.WithCancel(t.Context())
-		var errs bytes.Buffer
-		require.Equal(t, exitInterrupted, runOn(ctx, fsys, []string{"import", "-", "copy"}, &interrupting{strings.NewReader(saved), 0, stop}, io.Discard, &errs))
-		require.Equal(t, exitInterrupted, runOn(ctx, fsys, []string{"recover", dir, "saved"}, nil, io.Discard, &errs))
-		require.Equal(t, exitInterrupted, runOn(ctx, fsys, []string{"verify", dir}, nil, io.Discard, &errs))
-		require.Equal(t, before, fsys.Hash())
-	})
-}
-
 // TestKilledImportCanBeRepeated ends an import at each call that changes something. Nothing cleans up
 // after it.
 func TestKilledImportCanBeRepeated(t *testing.T) {
@@ -214,28 +163,122 @@ func TestKilledImportCanBeRepeated(t *testing.T) {
 	})
 }
 
-// TestInterruptedCommandDoesNotWaitForItsInput has a terminal at which nobody types.
-func TestInterruptedCommandDoesNotWaitForItsInput(t *testing.T) {
-	for _, args := range []string{"append log", "import - log"} {
+func TestImportReadsADump(t *testing.T) {
+	fsys := varied(t)
+	lines := walctl(fsys, "", "dump", "-json", dir).out
+	r := walctl(fsys, lines, "import", "-", "new")
+	require.Equal(t, 0, r.exit, r.errors)
+	require.Equal(t, result{out: "equal: records 2 to 6\n"}, walctl(fsys, "", "diff", dir, "new"))
+}
+
+func TestPlainCopyOfALogWithoutRecordsGoesOnAtItsLSN(t *testing.T) {
+	for _, meta := range []string{"", "format 1"} {
+		fsys := memfs.NewMem()
+		l := open(t, fsys)
+		if meta != "" {
+			appendMeta(l, meta)
+		}
+		appendAll(t, l, "one", "two")
+		require.NoError(t, errors.Join(l.TruncateFront(3), l.Close()))
+		r := walctl(fsys, succeeds(t, fsys, "dump", "-json", dir), "import", "-json", "-", "copy")
+		require.Contains(t, r.out, `"first":3,"last":2`, r.errors)
+	}
+}
+
+func TestImportTakesAMetaOnlyOnALineOfItsOwn(t *testing.T) {
+	fsys := memfs.NewMem()
+	r := walctl(fsys, `{"lsn":1,"data":"b25l","meta":"bQ=="}`, "import", "-", dir)
+	require.Equal(t, exitError, r.exit)
+	require.Empty(t, must(fsys.List(".")))
+
+	require.Zero(t, walctl(fsys, `{"lsn":1,"data":"b25l"}`+"\n"+`{"meta":"bQ=="}`, "import", "-", dir).exit)
+	l := open(t, fsys)
+	defer l.Close()
+	require.EqualValues(t, 1, l.LastLSN())
+	require.Equal(t, "m", string(l.Meta()))
+}
+
+// TestStoredExportsAreImported reads files that walctl has written. Never rewrite them.
+func TestStoredExportsAreImported(t *testing.T) {
+	const batches = "records 3 to 7: three a1+ a2 b1+ b2 meta meta b"
+	name, snapshot := raftSnapshot(1)
+	for sample, want := range map[string]string{
+		"2797597.wal":        batches,
+		"2797597.json":       batches,
+		"2797597-empty.json": "no records, the next one gets LSN 501: meta ",
+		"snapshot.wal":       "records 1 to 3: one two three meta " + raftMeta(1),
+		"snapshot.json":      "records 1 to 3: one two three meta " + raftMeta(1),
+	} {
 		inStillTime(t, func(t *testing.T) {
-			ctx, stop := context.WithCancel(t.Context())
-			in, typed := io.Pipe()
-			defer in.Close()
-			exit := make(chan int)
-			var out bytes.Buffer
-			go func() {
-				exit <- runOn(ctx, memfs.NewMem(), strings.Fields(args), in, &out, io.Discard)
-			}()
-			if strings.HasPrefix(args, "append") {
-				_, err := typed.Write([]byte("one\ntwo\nthr"))
-				require.NoError(t, err)
-			}
-			synctest.Wait()
-			stop()
-			require.Equal(t, exitInterrupted, <-exit, args)
-			if strings.HasPrefix(args, "append") {
-				require.Equal(t, "durable so far: 2 lines, records 1 to 2\n", out.String())
+			fsys := memfs.NewMem()
+			write(t, fsys, "in", must(os.ReadFile(filepath.Join("testdata", "released", sample))))
+			r := walctl(fsys, "", "import", "in", "copy")
+			require.Zero(t, r.exit, "%s: %s", sample, r.errors)
+			require.Equal(t, want, contents(t, fsys, "copy"), sample)
+			if strings.HasPrefix(sample, "snapshot") {
+				require.Equal(t, snapshot, read(t, fsys, filepath.Join("copy", name)))
 			}
 		})
 	}
+}
+
+func TestImportGivesNoLowerLSNsSilently(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		saved := walctl(batches(t), "", "export", "-json", dir, "-").out
+		without := func(words ...string) string {
+			return strings.Join(slices.DeleteFunc(strings.SplitAfter(saved, "\n"), func(line string) bool {
+				return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(line, word) })
+			}), "")
+		}
+		const gapThenMeta = `{"data":""} {"lost":[2,5]} {"meta":"eA==","next":6}`
+		for _, c := range []struct{ in, flags, want string }{
+			{saved, "-from 120", "no records, the next one gets LSN 120: meta meta b"},
+			{saved, "-from 120 -renumber", "no records, the next one gets LSN 120: meta meta b"},
+			{saved, "-from 5 -to 4", "no records, the next one gets LSN 5: meta "},
+			{saved, "-from 6 -to 4", "-to 4 is before -from 6"},
+			{saved, "-snapshot file", "no meta of this log names a snapshot"},
+			{saved, "-to 1", "-to 1 is before the first LSN, 3"},
+			{saved, "-from 18446744073709551615", "want at most"},
+			{`{"lost":[4,null]}`, "-from 9 -keep-to-gap", "the next one gets LSN 9:"},
+			{gapThenMeta, "-to 1", "record 1:  meta \n"},
+			{`{"meta":"eA==","next":1} {"lsn":7,"data":""}`, "", "record 7:  meta x"},
+			{`{"meta":"eA==","next":1} {"lsn":7,"data":"","more":true}`, "-from 7", "the next one gets LSN 7: meta x"},
+			{`{"data":""} {"lost":[5,4]} {"lsn":5,"data":""}`, "", "missing: records 2 to 4"},
+			{`{"data":""} {"lsn":1,"data":""}`, "-renumber", "LSN 1 follows LSN 1"},
+			{without("export", "meta"), "", "records 3 to 9: three four a1+ a2 b1+ b2 last meta \n"},
+			{without(`"lsn":4`), "", "missing: record 4; pass"},
+			{without(`"lsn":4`), "-renumber", "records 3 to 8: three a1+"},
+			{without(`"lsn":3`), "", "records 4 to 9: four a1+"},
+		} {
+			require.Contains(t, imported(t, c.in, strings.Fields(c.flags)...)+"\n", c.want, "%s of %s", c.flags, c.in)
+		}
+		for _, c := range []struct{ in, flags, want string }{
+			{saved, "-to 5", "ends at LSN 5. New records get the LSNs from 5 on"},
+			{saved, "-to 20", "ends at LSN 20. New records get the LSNs from 10 on"},
+			{without(`"lsn":9`), "", "ends at LSN 9. New records get the LSNs from 9 on"},
+			{saved, "-from 1", "the input lacks records 1 to 2"},
+			{saved, "-from 3 -partial -json", `"left_out":0}`},
+			{without(`"end"`), "-partial", "The input was cut off"},
+			{"\xff\xfe{\x00\"", "-partial -json", `"cut":true`},
+		} {
+			require.Contains(t, walctl(memfs.NewMem(), c.in, strings.Fields("import - copy "+c.flags)...).out, c.want)
+		}
+	})
+}
+
+func TestSecondImportLeavesTheFirstAlone(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		fsys := batches(t)
+		saved := walctl(fsys, "", "export", dir, "-").out
+		var second result
+		r := walctl(vfs.Wrap(fsys, func(c vfs.Call, do func(int) (int, error)) (int, error) {
+			if c.Op == vfs.Rename && c.To == filepath.Join("copy", "FRONT") {
+				second = walctl(fsys, `{"data":""}`, "import", "-", "copy")
+			}
+			return do(int(c.Size))
+		}), saved, "import", "-", "copy")
+		require.Contains(t, second.errors, "locked")
+		require.Zero(t, r.exit, r.errors)
+		require.Equal(t, contents(t, fsys, dir), contents(t, fsys, "copy"))
+	})
 }

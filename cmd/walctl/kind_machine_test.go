@@ -91,15 +91,6 @@ func shouted(t *testing.T, name string, o machine.Options) (text string) {
 	return text
 }
 
-// answers runs a command line, and checks its exit code and a part of its output.
-func answers(t *testing.T, fsys vfs.FS, line string, exit int, part string) {
-	t.Helper()
-	r := walctl(fsys, typed, strings.Fields(line)...)
-	require.Contains(t, r.out+r.errors, part, line)
-	require.Equal(t, exit, r.exit, "%s: %s", line, r.out+r.errors)
-	require.NotContains(t, r.out+r.errors, "RESERVE", line)
-}
-
 func TestEncodedMachineIsCopiedWithoutKeys(t *testing.T) {
 	fsys, store := memfs.NewMem(), t.TempDir()
 	o := onLog(fsys)

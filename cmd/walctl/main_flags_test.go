@@ -2,8 +2,6 @@ package main
 
 import (
 	"flag"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -49,33 +47,28 @@ func TestTruncateKeepsTenRecordsFor010(t *testing.T) {
 	require.Equal(t, walctl(fsys, "", "truncate", "-n", "-after", "10", dir), walctl(fsys, "", "truncate", "-n", "-after", "010", dir))
 }
 
-func TestAppendReadsWindowsTextAndSaysSo(t *testing.T) {
-	for _, c := range []struct{ flag, text, want, says string }{
-		{"-raw=false", "\uFEFFa\r\nb\r\n", "ab", "(?s)^walctl: standard input: .*mark.*CRLF.*-raw"},
-		{"-raw=false", "\xff\xfea\x00\n\x00b\x00", "ab", "UTF-16"},
-		{"-raw=false", "a\x00\n\x00b\x00", "", "line 1: .*UTF-16.*-raw"},
-		{"-raw", "\uFEFFa\r\nb\r\n", "\uFEFFa\rb\r", "^$"},
-	} {
-		fsys := memfs.NewMem()
-		require.Regexp(t, c.says, walctl(fsys, c.text, "append", "-segment-size=8KiB", c.flag, dir).errors)
-		require.Equal(t, c.want, walctl(fsys, "", "cat", dir, "1", "2").out)
-	}
-}
-
-func TestAppendSearchesAFileToItsEnd(t *testing.T) {
-	name, line := filepath.Join(t.TempDir(), "lines"), strings.Repeat("x", 70_000)+"\r\n"
-	require.NoError(t, os.WriteFile(name, []byte("a\r\n"+line+"b\n"), 0o600))
-	for _, args := range [][]string{{dir, name}, {dir}} {
-		stdin, fsys := must(os.Open(name)), memfs.NewMem()
-		var out strings.Builder
-		exit := runOn(t.Context(), fsys, append([]string{"append", "-segment-size=128KiB"}, args...), stdin, &out, &out)
-		require.NoError(t, stdin.Close())
-		require.Zero(t, exit, out.String())
-		require.Equal(t, "a\r", walctl(fsys, "", "cat", dir, "1").out)
-	}
-}
-
 func TestABadFlagPrintsItsCauseWithoutTheWholeHelp(t *testing.T) {
 	r := walctl(memfs.NewMem(), "", "dump", "-from", "1,000", dir)
 	require.Regexp(t, `^invalid value .*comma.*\nwant: walctl dump .*\nsee: walctl help dump\n$`, r.errors)
+}
+
+func TestBehindTwoDashesThereAreNoFlags(t *testing.T) {
+	require.Contains(t, walctl(threeSegments(t), "", "ls", "--", "-x").errors, "list -x")
+	require.Contains(t, walctl(threeSegments(t), "", "dump", "--", dir, "-x").errors, "got 2 arguments")
+}
+
+func TestNoCommandTakesAURLForAPath(t *testing.T) {
+	fsys := threeSegments(t)
+	for _, line := range []string{"backup log s3://b/p", "export log nas:/f", "import - gs://b", "append me@nas:log", "archive log nas:/a", "repair -from s3://b log",
+		"backup log backup.example.com:backups/wal", "archive log nas:wal", "recover log 10.0.0.1:wal", "restore me@nas:wal new", "backup log ~/wal"} {
+		require.Contains(t, session(fsys, line), "write ./ before it\nexit 1")
+	}
+	require.Equal(t, []string{dir}, must(fsys.List(".")))
+}
+
+func TestADoubtfulPathGetsAWarningUnlessItBeginsWithADot(t *testing.T) {
+	fsys := threeSegments(t)
+	require.Contains(t, session(fsys, "backup log orders:0"), "warning: OUT: using a path below the working directory")
+	require.NotContains(t, session(fsys, "backup log ./nas:wal"), "warning")
+	require.ElementsMatch(t, []string{dir, "orders:0", "nas:wal"}, must(fsys.List(".")))
 }

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"flag"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/testkit/testheap"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
@@ -42,6 +44,45 @@ func TestJournalThatCannotBeReadFailsTheCommand(t *testing.T) {
 			}
 			for _, command := range []string{"verify", "repair"} {
 				require.NotContains(t, walctl(damaged, "", command, "data/journal").errors, "its journal cannot be read")
+			}
+		})
+	}
+}
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if flag.Lookup("test.bench").Value.String() == "" { // a benchmark reports the size of the heap
+		testheap.Pad(16 << 20)
+	}
+	m.Run()
+}
+
+func TestBadUsage(t *testing.T) {
+	for line, says := range map[string]string{
+		"":                          "Look at a log:",
+		"list log":                  `no command "list"`,
+		"help list":                 `no command "list"`,
+		"ls":                        "ls: got 0 arguments, want: walctl ls [-json] [-keys FILE] [-n N] [-stream NAME] DIR",
+		"ls log other":              "got 2 arguments",
+		"verify -expect x log":      `invalid value "x"`,
+		"dump -q log":               "flag provided but not defined: -q",
+		"dump nowhere":              "nowhere",
+		"ls nowhere":                "nowhere",
+		"append -batch 0 log":       "-batch is 0",
+		"append -segment-size 9 x":  "SegmentSize is 9",
+		"append log no-such-file":   "no-such-file",
+		"dump log/FRONT":            "log/FRONT",
+		"dump log/short":            "neither copy of the header",
+		"append log -segment-size":  "flag needs an argument",
+		"verify log/FRONT -expect=": "invalid value",
+	} {
+		t.Run(line, func(t *testing.T) {
+			fsys := threeSegments(t)
+			write(t, fsys, "log/short", []byte("TIDEMARK"))
+			r := walctl(fsys, "", strings.Fields(line)...)
+			require.Contains(t, r.out+r.errors, says)
+			if !strings.HasPrefix(line, "dump log/") {
+				require.Equal(t, 1, r.exit, "%s%s", r.out, r.errors)
 			}
 		})
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/journal"
 )
 
 // onFullDisks runs the command with more and more free space, each time on a copy of mem. If it fails, it runs again
@@ -63,17 +62,6 @@ func TestGivingUpABadSectorOnAFullDiskCanBeRepeated(t *testing.T) {
 				return
 			}
 		}
-	})
-}
-
-func TestDropOnAFullDiskCanBeRepeated(t *testing.T) {
-	inStillTime(t, func(t *testing.T) {
-		_, mem := journalOfEast(t)
-		removeJournal(t, mem)
-		onFullDisks(t, mem, "drop root", func(fsys vfs.FS) {
-			require.ErrorIs(t, startNode(fsys, "root/east"), wal.ErrRestored)
-			require.NotZero(t, lastInEast(t, &journal.Options{FS: fsys}))
-		})
 	})
 }
 

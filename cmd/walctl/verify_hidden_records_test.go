@@ -3,12 +3,10 @@ package main
 import (
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -81,48 +79,4 @@ func TestVerifyNamesTheFilesThatWereSetAsideAndTheWayBack(t *testing.T) {
 	}
 	walctl(fsys, "", "recover", "aside", "saved.wal")
 	require.Contains(t, walctl(fsys, "", "import", "saved.wal", "new").out, "records 1 to 5")
-}
-
-func TestInterruptedBackupStaysSound(t *testing.T) {
-	inStillTime(t, func(t *testing.T) {
-		mem := memfs.NewMem()
-		l := open(t, mem)
-		appendAll(t, l, "one", "two")
-		require.NoError(t, l.Rotate())
-		appendAll(t, l, "three")
-		require.Zero(t, walctl(mem, "", "backup", dir, "backup").exit)
-		appendAll(t, l, "four")
-		require.NoError(t, l.Rotate())
-		appendAll(t, l, "five")
-		require.NoError(t, l.TruncateFront(3))
-		require.NoError(t, l.Close())
-		surplus := 0
-		isSound := func(fsys vfs.FS) {
-			r := walctl(fsys, "", "verify", "backup")
-			require.Zero(t, r.exit, r.out)
-			surplus += strings.Count(r.out, "was interrupted")
-		}
-		backUp := func(fsys vfs.FS) { walctl(fsys, "", "backup", dir, "backup") }
-
-		for i, state := range statesOf(memfs.NewCrashFrom(mem.Clone(), 512), backUp) {
-			state.Each(4, uint64(i), func(picks []int) bool {
-				isSound(state.Image(picks))
-				return true
-			})
-		}
-		require.NotZero(t, surplus)
-
-		failing := func(fsys vfs.FS, op vfs.Op, name string) vfs.FS {
-			return vfs.Wrap(fsys, func(c vfs.Call, do func(int) (int, error)) (int, error) {
-				if c.Op == op && filepath.Base(c.Name) == name {
-					return 0, syscall.EIO
-				}
-				return do(int(c.Size))
-			})
-		}
-		backUp(failing(mem, vfs.Rename, "0000000000000003.tmp"))
-		isSound(mem)
-		backUp(failing(mem, vfs.Create, "0000000000000003.tmp"))
-		isSound(mem)
-	})
 }

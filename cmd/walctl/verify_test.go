@@ -1,11 +1,8 @@
 package main
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -124,14 +121,6 @@ var verdicts = []verified{
 	}), 4, "ambiguous: "},
 }
 
-func emptyDir(t *testing.T) *memfs.Mem {
-	fsys := memfs.NewMem()
-	require.NoError(t, fsys.Mkdir(dir))
-	return fsys
-}
-
-func remove(t *testing.T, fsys vfs.FS, name string) { require.NoError(t, fsys.Remove(name)) }
-
 func TestVerifyTellsByItsExitCode(t *testing.T) {
 	for _, v := range verdicts {
 		t.Run(strings.ReplaceAll(v.name, " ", "-"), func(t *testing.T) {
@@ -209,57 +198,12 @@ func TestPointInTimeKeepsWhatVerifySays(t *testing.T) {
 	}
 }
 
-func TestLsShowsWhatIsDamaged(t *testing.T) {
-	for _, v := range verdicts {
-		if v.exit == exitSound || v.exit == exitError {
-			continue
-		}
-		t.Run(strings.ReplaceAll(v.name, " ", "-"), func(t *testing.T) {
-			fsys := v.make(t)
-			for _, line := range []string{"ls log", "dump -groups log"} {
-				r := walctl(fsys, "", strings.Fields(line)...)
-				require.Equal(t, 0, r.exit, "%s%s", r.out, r.errors)
-				require.Contains(t, r.out, "FRONT")
-			}
-		})
-	}
-}
-
 func TestExpectDecidesWhatIsAmbiguous(t *testing.T) {
 	fsys := crashed(t, "one", "two", "three")
 	flip(t, fsys, path(1), "three")
 	require.Equal(t, 4, walctl(fsys, "", "verify", dir).exit)
 	require.Equal(t, 4, walctl(fsys, "", "verify", dir, "-expect", "2").exit)
 	require.Equal(t, 2, walctl(fsys, "", "verify", "-expect", "3", dir).exit)
-}
-
-func TestBehindTwoDashesThereAreNoFlags(t *testing.T) {
-	require.Contains(t, walctl(threeSegments(t), "", "ls", "--", "-x").errors, "list -x")
-	require.Contains(t, walctl(threeSegments(t), "", "dump", "--", dir, "-x").errors, "got 2 arguments")
-}
-
-// A crash can leave the file of a segment that Reset has dropped.
-func TestLsTellsWhatIsDead(t *testing.T) {
-	fsys := memfs.NewMem()
-	inStillTime(t, func(t *testing.T) {
-		l := open(t, fsys)
-		appendAll(t, l, "one")
-		was := read(t, fsys, path(1))
-		require.NoError(t, l.Reset(10))
-		appendAll(t, l, "ten")
-		require.NoError(t, l.Close())
-		write(t, fsys, path(1), was)
-	})
-	require.Regexp(t, `0000000000000001 .* dead `, walctl(fsys, "", "ls", dir).out)
-	require.Regexp(t, `0000000000000002 .* active `, walctl(fsys, "", "ls", dir).out)
-}
-
-// An opening names the segment before it by id and salt, so another file with that id does not
-// count.
-func TestLsKnowsASegmentByItsSalt(t *testing.T) {
-	fsys := threeSegments(t)
-	write(t, fsys, path(1), read(t, crashed(t, "another"), path(1)))
-	require.Regexp(t, `0000000000000001 .* foreign `, walctl(fsys, "", "ls", dir).out)
 }
 
 func TestExpectBeyondTheEndIsCorruption(t *testing.T) {
@@ -331,65 +275,6 @@ func TestVerifyWaitsOutAWriteOfFront(t *testing.T) {
 	}
 }
 
-// A writer may remove a segment after walctl has listed the directory.
-func TestSegmentRemovedMeanwhileIsNoError(t *testing.T) {
-	for _, cmd := range []string{"ls", "dump", "verify"} {
-		for at := range 2 {
-			fsys := memfs.NewFaulty(threeSegments(t))
-			fsys.Set(memfs.Fault{At: at, Err: fs.ErrNotExist, Match: func(c vfs.Call) bool { return c.Op == vfs.Open && c.Name == path(1) }})
-			r := walctl(fsys, "", cmd, dir)
-			require.Equal(t, 0, r.exit, "%s, %d: %s%s", cmd, at, r.out, r.errors)
-		}
-	}
-}
-
-// walctl runs on the operating system while a writer appends, rotates and truncates.
-func TestLookingBesideALiveWriter(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "log")
-	l, err := wal.Open(dir, &wal.Options{SegmentSize: 8 << 10})
-	require.NoError(t, err)
-	_, err = l.Append([]byte("first"))
-	require.NoError(t, err)
-	stop, done := make(chan struct{}), make(chan error, 1)
-	go func() {
-		for n := 0; ; n++ {
-			select {
-			case <-stop:
-				done <- nil
-				return
-			default:
-			}
-			_, err := l.Append([]byte(strings.Repeat("x", n%700)))
-			if err == nil && n%50 == 49 {
-				err = l.TruncateFront(l.LastLSN() - 20)
-			}
-			if err != nil {
-				done <- err
-				return
-			}
-		}
-	}()
-	for n := range liveRounds(t) {
-		for _, cmd := range []string{"ls", "dump", "stats", "verify"} {
-			var out, errs strings.Builder
-			exit := run([]string{cmd, dir}, nil, &out, &errs)
-			allowed := []int{0}
-			if cmd == "verify" {
-				allowed = []int{0, 3} // 3 if the writer is slower than the two looks
-			}
-			require.True(t, slices.Contains(allowed, exit), "%d: %s: exit %d: %s%s", n, cmd, exit, out.String(), errs.String())
-		}
-		var out, errs strings.Builder
-		exit := run([]string{"diff", dir, dir}, nil, &out, &errs)
-		require.True(t, exit == exitSound || exit == exitDiffers, "exit %d: %s%s", exit, out.String(), errs.String())
-		require.NotRegexp(t, "(?m)^(data|batches|A:|B:)", out.String(), "one is only read later than the other")
-	}
-	close(stop)
-	require.NoError(t, <-done)
-	require.NoError(t, l.Close())
-	require.Equal(t, 0, run([]string{"verify", dir}, nil, io.Discard, io.Discard))
-}
-
 // The kernel may stop a writer between two pages of a seal, for longer than verify looks.
 func TestSealThatIsStillGrowingIsNoDamage(t *testing.T) {
 	sealed := func(record int64) (dir, first string, size int64) {
@@ -415,103 +300,3 @@ func TestSealThatIsStillGrowingIsNoDamage(t *testing.T) {
 	require.NoError(t, os.Truncate(first, page))
 	require.Equal(t, exitSound, run([]string{"verify", dir}, nil, io.Discard, io.Discard))
 }
-
-func TestBadUsage(t *testing.T) {
-	for line, says := range map[string]string{
-		"":                          "Look at a log:",
-		"list log":                  `no command "list"`,
-		"help list":                 `no command "list"`,
-		"ls":                        "ls: got 0 arguments, want: walctl ls [-json] [-keys FILE] [-n N] [-stream NAME] DIR",
-		"ls log other":              "got 2 arguments",
-		"verify -expect x log":      `invalid value "x"`,
-		"dump -q log":               "flag provided but not defined: -q",
-		"dump nowhere":              "nowhere",
-		"ls nowhere":                "nowhere",
-		"append -batch 0 log":       "-batch is 0",
-		"append -segment-size 9 x":  "SegmentSize is 9",
-		"append log no-such-file":   "no-such-file",
-		"dump log/FRONT":            "log/FRONT",
-		"dump log/short":            "neither copy of the header",
-		"append log -segment-size":  "flag needs an argument",
-		"verify log/FRONT -expect=": "invalid value",
-	} {
-		t.Run(line, func(t *testing.T) {
-			fsys := threeSegments(t)
-			write(t, fsys, "log/short", []byte("TIDEMARK"))
-			r := walctl(fsys, "", strings.Fields(line)...)
-			require.Contains(t, r.out+r.errors, says)
-			if !strings.HasPrefix(line, "dump log/") {
-				require.Equal(t, 1, r.exit, "%s%s", r.out, r.errors)
-			}
-		})
-	}
-}
-
-func TestAppendThatFailsSaysWhatIsDurable(t *testing.T) {
-	cases := map[string]struct {
-		args  string
-		stdin io.Reader
-		fault memfs.Fault
-		says  string
-	}{
-		"line too long": {"append log -segment-size 8192", io.MultiReader(strings.NewReader("a\nb\n"), io.LimitReader(zeros{}, wal.DefaultMaxRecordSize+1)),
-			memfs.Fault{At: -1}, "standard input, line 3: longer than 16777216 bytes; durable so far: 2 lines, records 1 to 2"},
-		"input fails": {"append log -segment-size 8192", io.MultiReader(strings.NewReader("a\nb\nc\n"), failing{}),
-			memfs.Fault{At: -1}, "line 4: the cable is out; durable so far: 3 lines, records 1 to 3"},
-		"sync fails": {"append log -segment-size 8192", strings.NewReader("a\n"),
-			memfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == vfs.Sync && c.Name == path(1) }}, "durable so far: 0 lines"},
-		"no space": {"append log -segment-size 8192", strings.NewReader("a\n"),
-			memfs.Fault{Err: syscall.ENOSPC, Sticky: true, Match: func(c vfs.Call) bool { return c.Op == vfs.Allocate }}, "no space"},
-	}
-	for name, c := range cases {
-		t.Run(strings.ReplaceAll(name, " ", "-"), func(t *testing.T) {
-			fsys := memfs.NewFaulty(memfs.NewMem())
-			fsys.Set(c.fault)
-			var errs strings.Builder
-			exit := runOn(context.Background(), fsys, strings.Fields(c.args), c.stdin, io.Discard, &errs)
-			require.Equal(t, 1, exit)
-			require.Contains(t, errs.String(), c.says)
-		})
-	}
-}
-
-type zeros struct{}
-
-func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
-
-type failing struct{}
-
-func (failing) Read([]byte) (int, error) { return 0, errors.New("the cable is out") }
-
-func TestAppendRefusesWhatIsNotItsOwn(t *testing.T) {
-	fsys := threeSegments(t)
-	flip(t, fsys, path(3), "five")
-	before := fsys.Hash()
-	r := walctl(fsys, "x\n", "append", dir)
-	require.Equal(t, 2, r.exit)
-	require.Contains(t, r.errors, withSlashes(path(3)))
-	require.Equal(t, before, fsys.Hash())
-
-	fsys = threeSegments(t)
-	l := open(t, fsys)
-	defer l.Close()
-	require.Contains(t, walctl(fsys, "x\n", "append", dir).errors, "a program has the log in log open")
-}
-
-func TestAppendReadsAFile(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "lines")
-	require.NoError(t, os.WriteFile(file, []byte("a\nb\n"), 0o666))
-	fsys := memfs.NewMem()
-	require.Contains(t, walctl(fsys, "", "append", dir, file).out, "durable: records 1 to 2; 2 B in ")
-	require.Equal(t, 0, walctl(fsys, "", "verify", dir).exit)
-}
-
-func TestOutputThatCannotBeWrittenIsAnError(t *testing.T) {
-	var errs strings.Builder
-	require.Equal(t, 1, runOn(context.Background(), threeSegments(t), []string{"ls", dir}, nil, full{}, &errs))
-	require.Contains(t, errs.String(), "pipe is closed")
-}
-
-type full struct{}
-
-func (full) Write([]byte) (int, error) { return 0, fmt.Errorf("the pipe is closed") }
