@@ -1,7 +1,23 @@
 // Walctl is the operator's tool for the directory of a Tidemark log. It says what is damaged,
 // saves what can be read, and repairs what can be repaired. "walctl help" lists the commands.
 //
-// This package has the flags, the help and the output. The packages in its directory internal do the work.
+// This package has the flags, the help and the output. The packages in its directory internal do the work:
+// logdir, content and keyring read a log for the others, and verify, repair, transfer, edit, archiving, census,
+// compare, logmap and probe each serve one command or a few. The rest support these.
+//
+// # Where things are
+//
+//	main.go        the list of commands, the exit codes, and one run of the program
+//	main_*.go      the flags, the input and the output that all commands share
+//	NAME.go        the command NAME, also help, man and completion; NAME_*.go are its parts
+//	kind_lines.go  what ls, stats and dump print about a set of streams, a state machine or a queue
+//
+// The tests of NAME.go are in NAME_test.go and NAME_*_test.go. These tests span several commands:
+//
+//	cross_*    one situation, such as damage, encryption or a live writer
+//	kind_*     one kind of log: a set, a state machine, a queue, a journal, or the log of a raft node or a server
+//	manual_*   the README, and the transcripts and recipes of the documents
+//	helpers_*  what the tests share
 package main
 
 import (
