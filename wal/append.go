@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/wal/internal/commit"
+	"github.com/tidemark/tidemark/wal/internal/intake"
 )
 
 // Append appends a record and returns its LSN. Under SyncAlways it returns once the record is
@@ -50,7 +51,7 @@ func (l *Log) put(ctx context.Context, e commit.Entry, by manner) (commit.Place,
 	if l.codec != nil {
 		drafts := codec.Borrow()
 		defer drafts.Return()
-		encoded = l.encode(e, drafts)
+		encoded = intake.Encode(l.codec, e, drafts)
 		e = commit.Entry{Batch: &encoded, First: e.First}
 	}
 	switch by {
@@ -69,7 +70,7 @@ func (l *Log) setMetaAside(meta []byte) error {
 	if err := l.mayAppendBatch(&b); err != nil {
 		return err
 	}
-	_, err := l.put(context.Background(), commit.Entry{Batch: &b.batch}, aside)
+	_, err := l.put(context.Background(), commit.Entry{Batch: &b.batch.Batch}, aside)
 	return err
 }
 
@@ -92,7 +93,7 @@ func (l *Log) beginEntry(ctx context.Context, e *commit.Entry) (commit.Begun, er
 	}
 	drafts := codec.Borrow()
 	defer drafts.Return()
-	encoded := l.encode(*e, drafts)
+	encoded := intake.Encode(l.codec, *e, drafts)
 	return l.line.Begin(ctx, commit.Entry{Batch: &encoded})
 }
 
@@ -122,7 +123,7 @@ func (l *Log) mayAppend(size int) error {
 	if l.refusal != nil {
 		return l.refusal
 	}
-	return l.limits.record(size)
+	return l.limits.Record(size)
 }
 
 // AppendAt is [Log.AppendAsync] for a record that must get that LSN. If it would get another one,
@@ -174,7 +175,7 @@ func (l *Log) AppendBatch(b *Batch) (first LSN, err error) {
 	if err := l.mayAppendBatch(b); err != nil {
 		return 0, err
 	}
-	return firstOf(l.put(context.Background(), commit.Entry{Batch: &b.batch, First: b.first}, waiting))
+	return firstOf(l.put(context.Background(), commit.Entry{Batch: &b.batch.Batch, First: b.first}, waiting))
 }
 
 // AppendBatchAsync is [Log.AppendAsync] for a batch. An empty batch is a barrier: its Pending is
@@ -187,7 +188,7 @@ func (l *Log) AppendBatchAsync(b *Batch) (Pending, error) {
 	if err := l.mayAppendBatch(b); err != nil {
 		return Pending{}, err
 	}
-	return l.pending(l.put(context.Background(), commit.Entry{Batch: &b.batch, First: b.first}, async))
+	return l.pending(l.put(context.Background(), commit.Entry{Batch: &b.batch.Batch, First: b.first}, async))
 }
 
 // AppendBatchContext is [Log.AppendBatchAsync] with a context, which works as in [Log.AppendContext].
@@ -196,7 +197,7 @@ func (l *Log) AppendBatchContext(ctx context.Context, b *Batch) (Pending, error)
 	if err := cmp.Or(l.mayAppendBatch(b), ctx.Err()); err != nil {
 		return Pending{}, err
 	}
-	return l.pending(l.put(ctx, commit.Entry{Batch: &b.batch, First: b.first}, async))
+	return l.pending(l.put(ctx, commit.Entry{Batch: &b.batch.Batch, First: b.first}, async))
 }
 
 func (l *Log) mayAppendBatch(b *Batch) error {
@@ -206,10 +207,10 @@ func (l *Log) mayAppendBatch(b *Batch) error {
 	if l.refusal != nil && b.changesLog() {
 		return l.refusal
 	}
-	if l.chain.PassDamage && (b.batch.TruncateBack || b.restarts) {
+	if l.chain.PassDamage && (b.batch.TruncateBack || b.batch.Restarts) {
 		return errPassesDamage
 	}
-	return l.limits.batch(b)
+	return l.limits.Batch(&b.batch)
 }
 
 // Pending is an append that has its place in the log and may not be durable yet. The caller may

@@ -1,11 +1,6 @@
 package wal
 
-import (
-	"fmt"
-
-	"github.com/tidemark/tidemark/segment"
-	"github.com/tidemark/tidemark/wal/internal/commit"
-)
+import "github.com/tidemark/tidemark/wal/internal/intake"
 
 // Batch is a set of records that [Log.AppendBatch] appends in one step, with a meta and a
 // truncation if the caller wants them. After a crash the log has all of it or nothing.
@@ -17,44 +12,23 @@ import (
 // The zero value is an empty batch. A Batch is for one goroutine at a time. The log copies it, so
 // the caller may change and append it again.
 type Batch struct {
-	batch    commit.Batch
-	first    LSN  // that SetFirst wants; 0: any
-	restarts bool // TruncateAll was called
-	bytes    int  // of data
-	largest  int  // bytes of the largest record
+	batch intake.Batch
+	first LSN // that SetFirst wants; 0: any
 }
 
 // Add adds a record. It copies data.
-func (b *Batch) Add(data []byte) {
-	b.count(len(data))
-	b.batch.Drafts = segment.AppendDraft(b.batch.Drafts, segment.TypeRecord, true, data)
-}
+func (b *Batch) Add(data []byte) { b.batch.Add(data) }
 
 // Extend adds a record of n zero bytes and returns them for the caller to fill. So a record can be
 // encoded in place.
 //
 // The caller must fill them before it calls another method of b and before it appends b. A later
 // change may or may not reach the log. After a Reset it may damage other records of b.
-func (b *Batch) Extend(n int) []byte {
-	b.count(n)
-	b.batch.Lent = true
-	b.batch.Drafts = segment.AppendRoom(b.batch.Drafts, segment.TypeRecord, true, n)
-	return segment.DraftData(b.batch.Drafts[b.batch.Last:])
-}
-
-func (b *Batch) count(n int) {
-	b.batch.Last = len(b.batch.Drafts)
-	b.batch.Records++
-	b.bytes += n
-	b.largest = max(b.largest, n)
-}
+func (b *Batch) Extend(n int) []byte { return b.batch.Extend(n) }
 
 // SetMeta makes the batch replace the log's meta with a copy of meta, which has at most
 // [MaxMetaSize] bytes. A meta has no LSN.
-func (b *Batch) SetMeta(meta []byte) {
-	b.batch.Meta = append(b.batch.Meta[:0], meta...)
-	b.batch.HasMeta = true
-}
+func (b *Batch) SetMeta(meta []byte) { b.batch.SetMeta(meta) }
 
 // SetFirst sets the LSN that the first record must get. If it would get another, the append
 // fails with a [ConflictError] and writes nothing. 0 removes the condition.
@@ -67,7 +41,7 @@ func (b *Batch) TruncateBack(last LSN) { b.batch.TruncateBack, b.batch.Back = tr
 // its own. The next record, which may be the first one of the batch, gets the LSN next, from 1 to
 // [MaxFirstLSN]. So a raft follower installs a snapshot in one step, with its term and vote in the
 // meta. A TruncateBack of the same batch then has no effect.
-func (b *Batch) TruncateAll(next LSN) { b.batch.Reset, b.restarts = next, true }
+func (b *Batch) TruncateAll(next LSN) { b.batch.Reset, b.batch.Restarts = next, true }
 
 // UseKeptSpace lets the batch take the space of Options.KeepFree, although it has records. It is
 // for records that help to free space, such as a note that other records are dead.
@@ -77,47 +51,12 @@ func (b *Batch) UseKeptSpace() { b.batch.UsesKeptSpace = true }
 func (b *Batch) Len() int { return b.batch.Records }
 
 // Size returns the number of bytes in the records and in the meta of b.
-func (b *Batch) Size() int { return b.bytes + len(b.batch.Meta) }
+func (b *Batch) Size() int { return b.batch.Size() }
 
 // Reset empties the batch and keeps its memory.
 func (b *Batch) Reset() {
-	*b = Batch{batch: commit.Batch{Drafts: b.batch.Drafts[:0], Meta: b.batch.Meta[:0], Lent: b.batch.Lent}}
-}
-
-// maxBatchFrames is the most bytes that the frames of a batch may take: half of what a segment can
-// hold.
-const maxBatchFrames = 16 << 30
-
-// limits has the largest sizes in bytes that a log accepts.
-type limits struct {
-	maxRecord, maxMeta, maxBatch int64
-	overhead                     int64 // that the codec adds to a record
-}
-
-func (m limits) record(size int) error {
-	if int64(size) > m.maxRecord {
-		return fmt.Errorf("%w: a record of %d bytes, want at most %d", ErrTooLarge, size, m.maxRecord)
-	}
-	return nil
-}
-
-func (m limits) batch(b *Batch) error {
-	if err := m.record(b.largest); err != nil {
-		return err
-	}
-	if next := b.batch.Reset; b.restarts && (next == 0 || next > MaxFirstLSN) {
-		return fmt.Errorf("wal: TruncateAll to LSN %d, want 1 to %d", next, LSN(MaxFirstLSN))
-	}
-	e := &b.batch
-	switch frames := int64(len(e.Drafts)) + m.overhead*int64(e.Records); {
-	case int64(len(e.Meta)) > m.maxMeta:
-		return fmt.Errorf("%w: a meta of %d bytes, want at most %d", ErrTooLarge, len(e.Meta), m.maxMeta)
-	case int64(b.Size()) > m.maxBatch:
-		return fmt.Errorf("%w: a batch of %d bytes, want at most %d", ErrTooLarge, b.Size(), m.maxBatch)
-	case frames > maxBatchFrames:
-		return fmt.Errorf("%w: a batch of %d records that take %d bytes in the file, want at most %d", ErrTooLarge, e.Records, frames, int64(maxBatchFrames))
-	}
-	return nil
+	b.batch.Clear()
+	b.first = 0
 }
 
 // changesLog is false for an empty batch, which only waits for earlier appends.

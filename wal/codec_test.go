@@ -375,8 +375,8 @@ func TestEncryptionLowersOnlyTheLargestLimit(t *testing.T) {
 	l.setMeta(strings.Repeat("m", MaxMetaSize))
 	require.Len(t, l.exact(1, 1).Meta(), MaxMetaSize)
 	limits := (&Options{Codec: l.opts.Codec, MaxRecordSize: 1 << 30}).limits()
-	require.NoError(t, limits.record(1<<30-40))
-	require.ErrorIs(t, limits.record(1<<30-39), ErrTooLarge, "no reader would take that frame")
+	require.NoError(t, limits.Record(1<<30-40))
+	require.ErrorIs(t, limits.Record(1<<30-39), ErrTooLarge, "no reader would take that frame")
 }
 
 func TestCallersGetDecodedMetas(t *testing.T) {

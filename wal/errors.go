@@ -7,6 +7,7 @@ import (
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/commit"
+	"github.com/tidemark/tidemark/wal/internal/intake"
 	"github.com/tidemark/tidemark/wal/internal/redo"
 	"github.com/tidemark/tidemark/wal/internal/tail"
 )
@@ -109,7 +110,7 @@ var (
 
 	// ErrTooLarge: the record, batch or meta is larger than the log accepts. See
 	// Options.MaxRecordSize.
-	ErrTooLarge = errors.New("wal: too large")
+	ErrTooLarge = intake.ErrTooLarge
 )
 
 // ConflictError is the error of an append that wants another LSN than it would get. Next is the LSN

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/commit"
 	"github.com/tidemark/tidemark/wal/internal/holdsfile"
+	"github.com/tidemark/tidemark/wal/internal/intake"
 	"github.com/tidemark/tidemark/wal/internal/redo"
 	"github.com/tidemark/tidemark/wal/internal/source"
 	"github.com/tidemark/tidemark/wal/internal/tail"
@@ -52,7 +53,7 @@ type openLog struct {
 	// Set by Open, then read-only.
 	fs     FS
 	dir    string
-	limits limits
+	limits intake.Limits
 	codec  *codec.Codec // nil: it has none
 	report Report
 	logger *slog.Logger

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/internal/intake"
 	"github.com/tidemark/tidemark/wal/internal/supply"
 )
 
@@ -354,9 +355,10 @@ func (c *Options) codec() *codec.Codec {
 	return (*codec.Codec)(c.Codec).ForLog(func(meta []byte) int { return max(callers(meta), kind.Visible(meta)) })
 }
 
-func (c *Options) limits() limits {
+func (c *Options) limits() intake.Limits {
 	record, meta := c.codec().Limits(int64(c.MaxRecordSize), MaxMetaSize)
-	return limits{maxRecord: record, maxMeta: meta, maxBatch: max(c.SegmentSize, record), overhead: int64(c.codec().Overhead())}
+	return intake.Limits{MaxRecord: record, MaxMeta: meta, MaxBatch: max(c.SegmentSize, record),
+		Overhead: int64(c.codec().Overhead()), MaxFirstLSN: MaxFirstLSN}
 }
 
 func (c *Options) space() supply.Space {

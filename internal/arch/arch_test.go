@@ -106,12 +106,13 @@ var diagram = []row{
 	{"wal/waltest", "wal wal/files wal/internal/chansync wal/internal/savewatch internal/vfs internal/vfs/memfs"},
 	{"wal/internal/savewatch", "wal internal/vfs"},
 	{"wal/files", "internal/vfs"},
-	{"wal", "wal/internal/backup wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/redo " +
-		"wal/internal/source wal/internal/supply wal/internal/tail wal/internal/viewer internal/format/codec " +
-		"internal/format/kind internal/format/restoremark recovery segment internal/owner internal/vfs " +
-		"internal/vfs/memfs"},
+	{"wal", "wal/internal/backup wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/intake " +
+		"wal/internal/redo wal/internal/source wal/internal/supply wal/internal/tail wal/internal/viewer " +
+		"internal/format/codec internal/format/kind internal/format/restoremark recovery segment internal/owner " +
+		"internal/vfs internal/vfs/memfs"},
 	{"wal/internal/reserve", "wal/internal/source wal/internal/commit segment internal/vfs"},
 	{"wal/internal/source", "wal/internal/viewer wal/internal/commit wal/internal/chain internal/format/codec recovery segment internal/vfs"},
+	{"wal/internal/intake", "wal/internal/commit internal/format/codec segment"},
 	{"wal/internal/holdsfile", "wal/internal/chain wal/internal/commit segment internal/vfs"},
 	{"wal/internal/redo", "wal/internal/chain internal/format/codec recovery segment internal/vfs internal/format/kind"},
 	{"wal/internal/backup", "internal/format/codec segment internal/vfs internal/format/kind"},
