@@ -16,51 +16,6 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/tail"
 )
 
-// TestResetTakesNoHarmFromATruncateFrontCalledBeforeIt: both wait for the same sync.
-// The truncation drops nothing that is appended after the reset.
-func TestResetTakesNoHarmFromATruncateFrontCalledBeforeIt(t *testing.T) {
-	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
-		synctest.Test(t, func(t *testing.T) {
-			g := newGate(memfs.NewMem())
-			l := open(t, Options{FS: g, Sync: policy}).fill(60)
-			g.shut(t, on(vfs.Sync), nil)
-			begin(func() error { return second(l.Append([]byte("hangs in its sync"))) })
-			truncated := begin(func() error { return l.TruncateFront(50) })
-			reset := begin(func() error { return l.Reset(5) })
-			for range 60 {
-				require.NoError(t, second(l.AppendAsync([]byte("new"))))
-			}
-			if h, err := l.Hold("reader", 5); policy == SyncAlways {
-				require.NoError(t, err)
-				h.Release() // it would bind the truncation
-			} else {
-				require.ErrorIs(t, err, ErrTruncated, "the truncation has begun")
-			}
-			g.open()
-			require.NoError(t, <-truncated)
-			require.NoError(t, <-reset)
-			require.NoError(t, l.Sync())
-			require.EqualValues(t, 5, l.FirstLSN())
-			require.EqualValues(t, 64, l.LastLSN())
-			require.Equal(t, "new", string(l.read(5)))
-		})
-	}
-}
-
-// TestSegmentsThatABusyLogDropsAreDeleted never lets the log rest.
-func TestSegmentsThatABusyLogDropsAreDeleted(t *testing.T) {
-	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval} {
-		bubble(t, Options{SegmentSize: small, Sync: policy, SyncEvery: 5 * time.Millisecond}, func(t *testing.T, l *testLog) {
-			l.fill(3)
-			for range 100 {
-				l.batch(1, func(b *Batch) { b.TruncateBack(3) })
-				pass(time.Millisecond)
-			}
-			require.Less(t, len(list(t, l.fs, l.dir)), 20)
-		})
-	}
-}
-
 // TestQueueIsBoundedInAppendsToo orders barriers, which have no bytes, while a sync
 // hangs: at some point ordering waits.
 func TestQueueIsBoundedInAppendsToo(t *testing.T) {
@@ -145,4 +100,113 @@ func TestLargeBatchesAndSmallAppendsStarveNobody(t *testing.T) {
 			})
 		}
 	}
+}
+
+// TestAppendsThatWaitForRoomAreReleased fills the queue while the disk hangs,
+// and then closes the log or fails the write.
+func TestAppendsThatWaitForRoomAreReleased(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := openClocked(t, Options{})
+		l.slow(time.Second)
+		go l.Append([]byte("leads"))
+		synctest.Wait()
+		big := make([]byte, queueSize/2)
+		var wg sync.WaitGroup
+		errs := make(chan error, 10)
+		for range 6 {
+			wg.Go(func() { _, err := l.AppendAsync(big); errs <- err })
+		}
+		synctest.Wait()
+		require.Less(t, len(errs), 6, "nobody waits for room")
+		require.NoError(t, l.Close())
+		wg.Wait()
+		closed := 0
+		for range 6 {
+			if err := <-errs; err != nil {
+				require.ErrorIs(t, err, ErrClosed)
+				closed++
+			}
+		}
+		require.Equal(t, LSN(2+6-closed), l.LastLSN())
+	})
+}
+
+// Appends that nobody waits for.
+
+func TestAsyncIsHandedOverWithinAMillisecond(t *testing.T) {
+	for _, policy := range []SyncPolicy{SyncInterval, SyncNone} {
+		bubble(t, Options{Sync: policy}, func(t *testing.T, l *testLog) {
+			l.async("a")
+			require.Zero(t, l.LastLSN(), "nobody waits for it")
+			require.NotZero(t, l.Stats().QueuedBytes)
+			pass(time.Millisecond)
+			synctest.Wait()
+			require.Equal(t, LSN(1), l.LastLSN())
+			require.Zero(t, l.Stats().QueuedBytes)
+			l.killed().is(1, 1)
+		})
+	}
+}
+
+func TestAsyncIsSyncedWithinTenMilliseconds(t *testing.T) {
+	bubble(t, Options{}, func(t *testing.T, l *testLog) {
+		l.async("a")
+		pass(time.Millisecond)
+		synctest.Wait()
+		require.Zero(t, l.LastLSN(), "handed over is not visible yet")
+		require.Zero(t, l.Stats().QueuedBytes)
+		pass(10 * time.Millisecond)
+		synctest.Wait()
+		require.Equal(t, LSN(1), l.DurableLSN())
+		require.Equal(t, LSN(1), l.LastLSN())
+		require.EqualValues(t, 1, l.Stats().Syncs)
+	})
+}
+
+func TestAsyncIsSyncedWithinSyncEvery(t *testing.T) {
+	bubble(t, Options{Sync: SyncInterval, SyncEvery: 3 * time.Second}, func(t *testing.T, l *testLog) {
+		for i := range 6 { // later appends do not put it off
+			l.async("a")
+			pass(500 * time.Millisecond)
+			require.Equal(t, LSN(i+1), l.LastLSN())
+		}
+		pass(time.Millisecond)
+		synctest.Wait()
+		require.Equal(t, LSN(6), l.DurableLSN())
+	})
+}
+
+func TestAsyncWaitsOnlyWhileTheBufferIsFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGate(memfs.NewMem())
+		l := open(t, Options{FS: g})
+		g.shut(t, onFile(vfs.Sync, segment1), nil)
+		leads := l.async("a")
+		begin(func() error { return leads.Wait(ctx) })
+		half := make([]byte, queueSize/2-1024)
+		ordered := 0
+		done := begin(func() (err error) {
+			for ; ordered < 4 && err == nil; ordered++ {
+				_, err = l.AppendAsync(half)
+			}
+			return err
+		})
+		require.Equal(t, 2, ordered, "the third does not fit")
+		g.open()
+		require.NoError(t, <-done)
+		require.NoError(t, l.Sync())
+		require.Equal(t, LSN(5), l.LastLSN())
+	})
+}
+
+func TestDataIsCopiedWhenAppendAsyncReturns(t *testing.T) {
+	l := open(t, Options{})
+	data := []byte("before")
+	p, err := l.AppendAsync(data)
+	require.NoError(t, err)
+	copy(data, "AFTER!")
+	require.NoError(t, p.Wait(ctx))
+	got, err := l.Read(1, nil)
+	require.NoError(t, err)
+	require.Equal(t, "before", string(got))
 }

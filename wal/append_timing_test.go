@@ -1,9 +1,9 @@
 package wal
 
 import (
-	"context"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -140,124 +140,133 @@ func TestSyncNoneSyncsWhenAsked(t *testing.T) {
 	})
 }
 
-// TestCancelledWaiterPassesTheLeadOn cancels waits while a sync is under way. Among
-// them is the one that is to lead next, at the moment when it gets the lead.
-func TestCancelledWaiterPassesTheLeadOn(t *testing.T) {
-	for cancelAt := 8 * time.Millisecond; cancelAt <= 12*time.Millisecond; cancelAt += time.Millisecond {
-		for cancelled := 1; cancelled <= 3; cancelled++ {
-			synctest.Test(t, func(t *testing.T) {
-				l := openClocked(t, Options{})
-				l.slow(10 * time.Millisecond)
-				go l.Append([]byte("leads")) // for 10 ms
-				synctest.Wait()
-				var wg sync.WaitGroup
-				var pending []Pending
-				for i := range 4 {
-					p := l.async("waits")
-					pending = append(pending, p)
-					wg.Go(func() {
-						if i >= cancelled {
-							require.NoError(t, p.Wait(ctx))
-							return
-						}
-						short, cancel := context.WithTimeout(ctx, cancelAt)
-						defer cancel()
-						if err := p.Wait(short); err != nil {
-							require.ErrorIs(t, err, context.DeadlineExceeded)
-						}
-					})
-				}
-				wg.Wait()
-				for _, p := range pending { // a wait that ended took no append back
-					require.NoError(t, p.Wait(ctx))
-				}
-				require.Equal(t, LSN(6), l.LastLSN())
-			})
+// TestHandingOverIsDueFromTheFirstAppend orders appends every 400 µs that nobody waits
+// for: each is handed over within 1 ms, and synced 10 ms after the first was, or with
+// what is handed over next.
+func TestHandingOverIsDueFromTheFirstAppend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := openClocked(t, Options{})
+		for range 30 {
+			require.NoError(t, second(l.AppendAsync([]byte("x"))))
+			pass(400 * time.Microsecond)
 		}
+		require.Equal(t, []string{"write 1ms", "write 2.2ms", "write 3.4ms", "write 4.6ms", "write 5.8ms", "write 7ms",
+			"write 8.2ms", "write 9.4ms", "write 10.6ms", "write 11.8ms", "sync 11.8ms"}, l.since())
+	})
+}
+
+// TestFullQueueIsHandedOverAtOnce orders more than is kept back.
+func TestFullQueueIsHandedOverAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := openClocked(t, Options{firstSegment: 1 << 20})
+		for range 3 {
+			require.NoError(t, second(l.AppendAsync(make([]byte, handSize*2/5))))
+		}
+		require.Equal(t, []string{"write 0s"}, l.since())
+		pass(time.Second)
+		require.Equal(t, []string{"sync 10ms", "write 110ms"}, l.since())
+	})
+}
+
+// TestAppendBehindALeaderIsHandedOverAfterIt orders one that nobody waits for while a
+// sync is under way.
+func TestAppendBehindALeaderIsHandedOverAfterIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := openClocked(t, Options{})
+		l.slow(20 * time.Millisecond)
+		go l.Append([]byte("leads"))
+		pass(5 * time.Millisecond)
+		require.NoError(t, second(l.AppendAsync([]byte("x"))))
+		pass(time.Second)
+		require.Equal(t, []string{"write 0s", "sync 0s", "write 20ms", "sync 30ms", "write 150ms"}, l.since())
+	})
+}
+
+func TestSyncEveryMayBeShort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := openClocked(t, Options{Sync: SyncInterval, SyncEvery: 100 * time.Microsecond})
+		require.NoError(t, second(l.AppendAsync([]byte("x"))))
+		pass(50 * time.Millisecond)
+		l.append("y")
+		pass(50 * time.Millisecond)
+		require.Equal(t, []string{"write 1ms", "sync 1.1ms", "write 50ms", "sync 50.1ms"}, l.since())
+	})
+}
+
+// TestMarkOfSyncIsSyncedWithTheNextAppend: Sync writes a mark, and no sync is made for that alone.
+func TestMarkOfSyncIsSyncedWithTheNextAppend(t *testing.T) {
+	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
+		synctest.Test(t, func(t *testing.T) {
+			l := openClocked(t, Options{Sync: policy})
+			l.append("x")
+			require.NoError(t, l.Sync())
+			pass(time.Hour)
+			require.Equal(t, []string{"write 0s", "sync 0s", "write 0s"}, l.since(), "policy %d", policy)
+		})
 	}
 }
 
-// TestAppendWhoseWaiterGaveUpIsWritten by the flusher.
-func TestAppendWhoseWaiterGaveUpIsWritten(t *testing.T) {
+// A truncation syncs the mark that Sync has written, and then fails.
+func TestIdleLogSleepsAfterAFailedTruncation(t *testing.T) {
+	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval} {
+		synctest.Test(t, func(t *testing.T) {
+			l, f := faultyLog(t, Options{Sync: policy, firstSegment: 64 << 10}) // no other file is ready
+			l.fill(1)
+			require.NoError(t, l.Sync())
+			f.Set(memfs.Fault{Sticky: true, Err: syscall.EMFILE, Match: on(vfs.Create)})
+			require.ErrorIs(t, l.Reset(9), ErrNotReady)
+			pass(time.Hour)
+			require.Greater(t, time.Since(l.flusherTurned()), 59*time.Minute, "it wakes for nothing")
+		})
+	}
+}
+
+// The mark that Sync writes after an append that is not synced yet does not claim the append.
+func TestIdleLogClaimsAnAppendBesideASync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := openClocked(t, Options{})
-		l.slow(10 * time.Millisecond)
-		go l.Append([]byte("leads"))
-		synctest.Wait()
-		p := l.async("waits")
-		short, cancel := context.WithTimeout(ctx, 5*time.Millisecond)
-		defer cancel()
-		require.ErrorIs(t, p.Wait(short), context.DeadlineExceeded)
-		pass(50 * time.Millisecond)
-		require.Equal(t, LSN(3), l.DurableLSN())
+		mem := memfs.NewMem()
+		l := open(t, Options{Sync: SyncInterval, FS: slow(mem, onSegments(vfs.Sync), time.Second)}).fill(1)
+		begin(l.Sync)
+		l.append("beside the sync")
+		pass(time.Hour)
+		image := mem.Clone()
+		rot(t, image, segment1, "beside the sync")
+		k, err := Open("log", &Options{FS: image})
+		if err == nil {
+			_ = k.Close()
+		}
+		require.ErrorIs(t, err, ErrCorrupt)
 	})
 }
 
-// TestCloseReleasesAllWhoWait closes a log while a sync is under way and others
-// wait: for their appends, for room, for a truncation, for news.
-func TestCloseReleasesAllWhoWait(t *testing.T) {
+// TestIdleLogIsQuietAfterASyncBesideAnother: that Sync has written a mark while another sync ran. No
+// sync covers this mark, and the next mark is the last.
+func TestIdleLogIsQuietAfterASyncBesideAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := openClocked(t, Options{})
-		l.slow(10 * time.Millisecond)
-		var wg sync.WaitGroup
-		results := make(chan error, 100)
-		for range 8 {
-			wg.Go(func() { _, err := l.Append([]byte("x")); results <- err })
-			synctest.Wait()
-		}
-		wg.Go(func() { l.Sync() })
-		wg.Go(func() { l.TruncateFront(2) })
-		wg.Go(func() { l.Rotate() })
-		wg.Go(func() {
-			for range l.Follow(ctx, 1) {
-			}
-		})
-		synctest.Wait()
-		require.NoError(t, l.Close())
-		wg.Wait()
-		for range 8 {
-			require.NoError(t, <-results) // they were ordered before
-		}
-		require.ErrorIs(t, second(l.Append([]byte("late"))), ErrClosed)
-	})
-	synctest.Test(t, func(t *testing.T) { // with nothing to write, which would wake the reader
-		l := open(t, Options{})
-		var wg sync.WaitGroup
-		wg.Go(func() {
-			for range l.Follow(ctx, 1) {
-			}
-		})
-		synctest.Wait()
-		require.NoError(t, l.Close())
-		wg.Wait()
+		l := openClocked(t, Options{Sync: SyncInterval})
+		l.took = time.Second
+		l.append("x")
+		done := begin(l.Sync)
+		l.append("beside the sync")
+		require.NoError(t, <-done)
+		pass(10 * time.Second)
+		calls := l.since()
+		require.Equal(t, "write 2.1s", calls[len(calls)-1])
+		require.Len(t, calls, 6) // a sync and a mark began at the same moment, in any order
 	})
 }
 
-// TestAppendsThatWaitForRoomAreReleased fills the queue while the disk hangs,
-// and then closes the log or fails the write.
-func TestAppendsThatWaitForRoomAreReleased(t *testing.T) {
+// TestRefusedAppendsDoNotKeepALogFromItsMark: what is not written is no work.
+func TestRefusedAppendsDoNotKeepALogFromItsMark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := openClocked(t, Options{})
-		l.slow(time.Second)
-		go l.Append([]byte("leads"))
-		synctest.Wait()
-		big := make([]byte, queueSize/2)
-		var wg sync.WaitGroup
-		errs := make(chan error, 10)
-		for range 6 {
-			wg.Go(func() { _, err := l.AppendAsync(big); errs <- err })
+		l := openClocked(t, Options{MaxRecordSize: 10})
+		l.append("x")
+		for range 20 {
+			pass(10 * time.Millisecond)
+			require.ErrorIs(t, second(l.Append(make([]byte, 11))), ErrTooLarge)
+			l.LastLSN()
+			require.NoError(t, second(l.Read(1, nil)))
 		}
-		synctest.Wait()
-		require.Less(t, len(errs), 6, "nobody waits for room")
-		require.NoError(t, l.Close())
-		wg.Wait()
-		closed := 0
-		for range 6 {
-			if err := <-errs; err != nil {
-				require.ErrorIs(t, err, ErrClosed)
-				closed++
-			}
-		}
-		require.Equal(t, LSN(2+6-closed), l.LastLSN())
+		require.Equal(t, []string{"write 0s", "sync 0s", "write 100ms"}, l.since())
 	})
 }

@@ -272,3 +272,45 @@ func TestFailingOpenWaitsForNoHook(t *testing.T) {
 		require.GreaterOrEqual(t, calls, 2)
 	})
 }
+
+func TestSlowSyncIsLoggedAndHooked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out lines
+		var hooked []time.Duration
+		l := open(t, Options{
+			FS:       slow(memfs.NewMem(), on(vfs.Sync), 200*time.Millisecond),
+			SlowSync: 150 * time.Millisecond,
+			Logger:   out.logger(),
+			Hooks:    Hooks{SlowSync: func(took time.Duration) { hooked = append(hooked, took) }},
+		})
+		synctest.Wait() // the hooks and the handler have been called
+		require.NotContains(t, out.String(), "slow sync")
+		l.append("x")
+		synctest.Wait()
+		require.Equal(t, []time.Duration{200 * time.Millisecond}, hooked)
+		require.Contains(t, out.String(), "level=WARN msg=\"wal: slow sync\"")
+		require.Contains(t, out.String(), "took=200ms")
+	})
+}
+
+// TestSlowSyncIsOneThatTakesLonger: syncs take as long as Options.SlowSync, and
+// longer. The hook is slow itself, and delays nothing.
+func TestSlowSyncIsOneThatTakesLonger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var slow []time.Duration
+		l := openClocked(t, Options{SlowSync: 50 * time.Millisecond, Hooks: Hooks{SlowSync: func(took time.Duration) {
+			slow = append(slow, took)
+			pass(time.Minute)
+		}}})
+		began := time.Now()
+		for _, took := range []time.Duration{50, 51, 1, 70} {
+			l.slow(took * time.Millisecond)
+			l.append("x")
+		}
+		require.Equal(t, 172*time.Millisecond, time.Since(began))
+		l.slow(0)
+		require.NoError(t, l.Close()) // waits for the hooks
+		require.Equal(t, []time.Duration{51 * time.Millisecond, 70 * time.Millisecond}, slow)
+		require.Equal(t, 51*time.Millisecond+2*time.Minute, time.Since(began)-50*time.Millisecond)
+	})
+}

@@ -98,3 +98,87 @@ func TestDescriptorsAreAsManyAsWhatIsOpen(t *testing.T) {
 		require.Empty(t, descriptors(t, dir))
 	})
 }
+
+// Nothing is left open. A bubble ends only when all its goroutines have.
+
+func TestNoDescriptorIsLeaked(t *testing.T) {
+	dir := t.TempDir()
+	open := func(o Options) error {
+		l, err := Open(dir+"/log", &o)
+		if err != nil {
+			return err
+		}
+		return l.Close()
+	}
+	round := func() {
+		l := openAt(t, dir+"/log", Options{SegmentSize: small})
+		l.life, l.want = 0, map[LSN]string{}
+		l.reset(1)
+		l.life = 0
+		l.fill(150)
+		v := l.view().is(1, 150)
+		require.ErrorIs(t, open(Options{}), ErrLocked)
+		l.truncateFront(30)
+		l.truncateBack(100)
+		later()
+		require.NoError(t, second(collect(v.Records(v.LastLSN()))))
+		v.close()
+		l.reopen().is(30, 100)
+		l.reader(40, 50)
+		l.close()
+		require.ErrorIs(t, open(Options{ExpectLSN: 1 << 40}), ErrCorrupt)
+		require.Error(t, open(Options{SegmentSize: 1}))
+	}
+	round()
+	before := descriptors(t, "/")
+	for range 3 {
+		round()
+	}
+	require.Equal(t, before, descriptors(t, "/"))
+}
+
+func TestNoGoroutineIsLeaked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := open(t, Options{SegmentSize: small}).fillSegments(3)
+		v := l.view()
+		for range 3 {
+			go func() { _, _ = collect(l.Follow(ctx, 1)) }()
+			go func() { _, _ = collect(v.Follow(ctx, 1)) }()
+		}
+		synctest.Wait()
+		v.close()
+		l.close()
+		synctest.Wait()
+	})
+}
+
+func TestFailedOpenLeaksNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := open(t, Options{SegmentSize: small}).fillSegments(3)
+		image := l.memory().Clone()
+		s := l.Segments()[2]
+		l.close()
+		change(t, image, s.Path, s.Size+24, "torn")
+		for at := range 100 {
+			f := memfs.NewFaulty(image.Clone())
+			f.Set(memfs.Fault{At: at})
+			k, err := Open("log", &Options{FS: f, SegmentSize: small})
+			hit := f.Hits() > 0
+			f.Clear()
+			if err == nil {
+				require.NoError(t, k.Close())
+			} else {
+				require.ErrorIs(t, err, syscall.EIO)
+			}
+			if !hit {
+				require.NoError(t, err)
+				require.Greater(t, at, 20)
+				return
+			}
+			lock, err := f.Lock("log/LOCK")
+			require.NoError(t, err, "call %d: the lock is held", at)
+			require.NoError(t, lock.Close())
+		}
+		t.Fatal("Open does not end")
+	})
+}

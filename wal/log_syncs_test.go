@@ -2,18 +2,14 @@ package wal
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
-	"github.com/tidemark/tidemark/segment"
 )
 
 // syncs counts the syncs of files and directories among calls.
@@ -77,52 +73,6 @@ func TestSyncsOfEachOperation(t *testing.T) {
 		})
 	}
 	golden(t, "syncs", table.String())
-}
-
-func TestKeepReadyHasTheSegmentForATruncation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fsys := memfs.NewMem()
-		l := open(t, Options{FS: fsys, KeepReady: true})
-		l.append("one", "two", "three", "four")
-		for _, truncate := range []func(*Batch){func(b *Batch) { b.TruncateBack(3) }, func(b *Batch) { b.TruncateAll(9) }} {
-			pass(time.Second)
-			names, err := fsys.List(filepath.Dir(l.Segments()[0].Path))
-			require.NoError(t, err)
-			var b Batch
-			truncate(&b)
-			b.Add([]byte("new"))
-			require.NoError(t, second(l.AppendBatch(&b)))
-			all := l.Segments()
-			require.Contains(t, names, filepath.Base(all[len(all)-1].Path), "the segment was not ready")
-		}
-	})
-}
-
-func TestKeepReadyLetsSegmentsGrow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := open(t, Options{FS: memfs.NewMem(), KeepReady: true, SegmentSize: 4 << 20})
-		for range 1000 {
-			l.append(strings.Repeat("x", 8<<10))
-			synctest.Wait()
-		}
-		require.Equal(t, 6, l.Stats().Segments, "two of 128 KiB, two of 1 MiB, then 2 and 4 MiB")
-	})
-}
-
-func TestStatsShowALoneAppendDuringItsSync(t *testing.T) {
-	var l *testLog
-	var queued atomic.Int64
-	synctest.Test(t, func(t *testing.T) {
-		l = open(t, Options{FS: vfs.Wrap(memfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
-			if c.Op == vfs.Sync && l != nil {
-				queued.Store(int64(l.Stats().QueuedBytes))
-			}
-			return do(int(c.Size))
-		})})
-		l.append("12345678")
-		require.EqualValues(t, segment.FrameSize(8), queued.Load())
-		require.Zero(t, l.Stats().QueuedBytes)
-	})
 }
 
 // proposal appends a raft entry, and then the commit index, which nobody waits for.

@@ -1,52 +1,17 @@
 package wal
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
-
-func TestBadOptionsAreRefused(t *testing.T) {
-	for words, o := range map[string]Options{
-		"SegmentSize is 8191, want 8192 to 4294967296":      {SegmentSize: small - 1},
-		"SegmentSize is -1,":                                {SegmentSize: -1},
-		"SegmentSize is 4294967297,":                        {SegmentSize: MaxSegmentSize + 1},
-		"MaxRecordSize is -1,":                              {MaxRecordSize: -1},
-		"MaxRecordSize is 1073741825, want 1 to 1073741824": {MaxRecordSize: 1<<30 + 1},
-		"Sync is 3, want SyncAlways":                        {Sync: 3},
-		"SyncEvery is -1ns":                                 {SyncEvery: -1},
-		"SlowSync is -1s":                                   {SlowSync: -time.Second},
-		"Recovery is 3, want Strict, Paranoid or":           {Recovery: 3},
-		"Options.SegmentSize is 1, want 8192 to 4294967296": {SegmentSize: 1, ReadOnly: true},
-		"Options.MaxRecordSize is -2147483648, want":        {MaxRecordSize: -1 << 31},
-	} {
-		mem := memfs.NewMem()
-		o.FS = mem
-		require.ErrorContains(t, second(Open("log", &o)), words)
-		require.ErrorIs(t, second(mem.List("log")), fs.ErrNotExist, "nothing was made")
-	}
-}
-
-func TestLargestAndSmallestOptions(t *testing.T) {
-	open(t, Options{SegmentSize: MinSegmentSize, MaxRecordSize: 1}).fill(0).close()
-	l := open(t, Options{SegmentSize: 8193, MaxRecordSize: 1 << 30, SyncEvery: 1, SlowSync: time.Hour})
-	l.fill(300).exact(1, 300) // in segments of an odd size
-	require.Greater(t, len(l.Segments()), 4)
-}
 
 func TestDirectoryThatIsNotOurs(t *testing.T) {
 	for _, name := range []string{"photo.jpg", "FRONT2", "0000000000000001.log", "lost+found.txt"} {
@@ -112,50 +77,6 @@ func TestMalformedSegmentNamesAreRefused(t *testing.T) {
 	}
 }
 
-func TestNewerVersionIsNoDamage(t *testing.T) {
-	for what, c := range map[string]struct {
-		file string
-		offs []int64
-	}{
-		"segment": {segment1, []int64{8, 2048 + 8}},
-		"FRONT":   {frontFile, []int64{8, 4096 + 8}},
-	} {
-		t.Run(what, func(t *testing.T) {
-			l := open(t, Options{}).fill(3)
-			l.close()
-			for _, off := range c.offs {
-				change(t, l.fs, c.file, off, "\x02\x00")
-			}
-			for _, mode := range []RecoveryMode{Strict, Paranoid, PointInTime} {
-				refused(t, l.memory(), Options{ReuseLSNs: true, Recovery: mode}, ErrVersion, c.file, "version 2")
-			}
-			refused(t, l.memory(), Options{ReadOnly: true}, ErrVersion, c.file)
-			for _, off := range c.offs {
-				change(t, l.fs, c.file, off, "\x01\x00")
-			}
-			l.openAgain().is(1, 3)
-		})
-	}
-}
-
-func TestDamageNamesPathOffsetAndLSN(t *testing.T) {
-	l := open(t, Options{SegmentSize: small}).fillSegments(4)
-	last := l.LastLSN()
-	at := l.Segments()[3]
-	l.close()
-	sound := content(t, l.fs, at.Path)
-	rot(t, l.fs, at.Path, l.want[at.First+1])
-	_, err := Open("log", &l.opts)
-	e := damageOf(t, err)
-	require.Equal(t, at.Path, e.Path)
-	require.Equal(t, at.First+1, e.LSN)
-	require.Greater(t, e.Offset, int64(4096))
-	require.True(t, e.ValidBeyond)
-	require.NotEqual(t, e.Stored, e.Computed)
-	change(t, l.fs, at.Path, 0, string(sound))
-	l.openAgain().is(1, last)
-}
-
 func TestReadOnlyDirectory(t *testing.T) {
 	t.Run("os", func(t *testing.T) {
 		dir := t.TempDir() + "/log"
@@ -188,368 +109,6 @@ func TestReadOnlyDirectory(t *testing.T) {
 	}
 }
 
-// No space.
-
-func TestNoSpaceIsCertainAndNotForEver(t *testing.T) {
-	l := open(t, Options{SegmentSize: small})
-	l.fill(50)
-	l.setMeta("m")
-	for range 3 {
-		l.full()
-		last := l.LastLSN()
-		l.is(1, last)
-		require.Equal(t, "m", string(l.Meta()))
-		for range 5 {
-			require.ErrorIs(t, second(l.Append([]byte("still full"))), ErrNoSpace)
-			require.ErrorIs(t, second(l.AppendAsync([]byte("still full"))), ErrNoSpace)
-		}
-		l.spaceLeft(-1)
-		l.is(1, last).fill(5).exact(1, last+5)
-	}
-	require.Equal(t, "m", string(l.Meta()))
-}
-
-func TestWithoutSpaceTheRestWorks(t *testing.T) {
-	l := open(t, Options{SegmentSize: small}).fill(300)
-	r := l.reader(1, 3)
-	l.full()
-	last := l.LastLSN()
-	l.is(1, last)
-	l.goesOn(r, 4, last)
-	l.spaceLeft(0)
-	l.truncateFront(150)
-	l.is(150, last)
-	require.NoError(t, l.Sync())
-	l.spaceLeft(0)
-	l.close()
-	l.spaceLeft(0)
-	l.openAgain().is(150, last)
-	l.spaceLeft(0)
-	l.truncateFront(290)
-	l.close()
-	l.spaceLeft(-1)
-	l.openAgain().fill(3).exact(290, last+3)
-}
-
-func TestOpenAfterACrashWithoutSpace(t *testing.T) {
-	l := open(t, Options{SegmentSize: small}).fill(100)
-	image := l.memory().Clone()
-	active := l.Segments()[len(l.Segments())-1]
-	change(t, image, active.Path, active.Size+24, "torn")
-	image.SetLimit(image.Used())
-	k := l.on(image).is(1, 100)
-	k.spaceLeft(-1)
-	k.fill(3).exact(1, 103)
-}
-
-func TestOpenOfANewLogWithoutSpace(t *testing.T) {
-	mem := memfs.NewMem()
-	mem.SetLimit(1000)
-	failsWith(t, second(Open("log", &Options{FS: mem})), syscall.ENOSPC, frontFile)
-	mem.SetLimit(0)
-	open(t, Options{FS: mem}).fill(1).is(1, 1)
-}
-
-// Locks.
-
-func TestSecondOpenIsRefusedAtOnce(t *testing.T) {
-	everywhere(t, Options{}, func(t *testing.T, l *testLog) {
-		l.fill(1)
-		for range 3 {
-			synctest.Test(t, func(t *testing.T) {
-				began := time.Now()
-				failsWith(t, second(Open(l.dir, &l.opts)), ErrLocked, l.dir)
-				require.Less(t, time.Since(began), 5*time.Second, "in fake time")
-			})
-		}
-		l.view().is(1, 1)
-		l.fill(1).exact(1, 2)
-	})
-}
-
-const childVariable = "TIDEMARK_TEST_OPEN"
-
-// TestSecondProcessIsRefused runs itself once more, as the second process.
-func TestSecondProcessIsRefused(t *testing.T) {
-	if dir := os.Getenv(childVariable); dir != "" {
-		l, err := Open(dir, nil)
-		fmt.Println("child:", errors.Is(err, ErrLocked), err)
-		if err == nil {
-			_, err = l.Append([]byte("by the child"))
-			fmt.Println("child:", err, l.Close())
-		}
-		return
-	}
-	dir := t.TempDir() + "/log"
-	child := func() string {
-		cmd := exec.Command(os.Args[0], "-test.run=^TestSecondProcessIsRefused$")
-		cmd.Env = append(os.Environ(), childVariable+"="+dir)
-		out, err := cmd.CombinedOutput()
-		require.NoError(t, err, "%s", out)
-		return string(out)
-	}
-	l := openAt(t, dir, Options{}).fill(1)
-	require.Contains(t, child(), "child: true wal: the log is open elsewhere: "+filepath.Clean(dir))
-	l.close()
-	require.Contains(t, child(), "child: <nil> <nil>")
-	l.want[2] = "by the child"
-	l.openAgain().is(1, 2)
-}
-
-// After Close, and beside it.
-
-func TestEveryMethodAfterClose(t *testing.T) {
-	everywhere(t, Options{}, func(t *testing.T, l *testLog) {
-		l.fill(3)
-		h := l.hold("h", 1)
-		l.close()
-		require.NoError(t, l.Close())
-		for what, err := range map[string]error{
-			"Append":           second(l.Append(nil)),
-			"AppendAsync":      second(l.AppendAsync(nil)),
-			"AppendBatch":      second(l.AppendBatch(newBatch("x"))),
-			"AppendBatchAsync": second(l.AppendBatchAsync(newBatch("x"))),
-			"Sync":             l.Sync(),
-			"Rotate":           l.Rotate(),
-			"TruncateFront":    l.TruncateFront(2),
-			"TruncateBack":     l.TruncateBack(2),
-			"Reset":            l.Reset(2),
-			"Read":             second(l.Read(1, nil)),
-			"Records":          second(collect(l.Records(1))),
-			"Follow":           second(collect(l.Follow(ctx, 1))),
-			"NewReader":        second(l.NewReader(1)),
-			"Hold":             second(l.Hold("h", 1)),
-			"Err":              l.Err(),
-		} {
-			require.ErrorIs(t, err, ErrClosed, what)
-		}
-		h.Move(2)
-		h.Release()
-		require.Equal(t, [3]LSN{1, 3, 3}, [3]LSN{l.FirstLSN(), l.LastLSN(), l.DurableLSN()})
-		l.Segments()
-		l.Stats()
-		l.Recovery()
-		l.openAgain().is(1, 3)
-	})
-}
-
-func TestCloseDuringAppends(t *testing.T) {
-	everywhere(t, Options{SegmentSize: 32 << 10}, func(t *testing.T, l *testLog) {
-		var mu sync.Mutex
-		var wg sync.WaitGroup
-		var pending []Pending
-		begun := make(chan struct{}, 1000)
-		for g := range 8 {
-			wg.Go(func() {
-				for i := 0; ; i++ {
-					s := text(LSN(i), g)
-					p, err := l.AppendBatchAsync(newBatch(s))
-					if err == nil {
-						mu.Lock()
-						l.want[p.First] = s
-						pending = append(pending, p)
-						mu.Unlock()
-						if g%2 == 0 {
-							err = p.Wait(ctx)
-						}
-					}
-					if err != nil {
-						if !errors.Is(err, ErrClosed) {
-							t.Error(err)
-						}
-						return
-					}
-					select {
-					case begun <- struct{}{}:
-					default:
-					}
-				}
-			})
-		}
-		for range 30 {
-			<-begun
-		}
-		for range 3 {
-			wg.Go(func() {
-				if err := l.Close(); err != nil {
-					t.Error(err)
-				}
-			})
-		}
-		wg.Wait()
-		for _, p := range pending {
-			require.NoError(t, p.Wait(ctx), "what was ordered before Close is durable")
-		}
-		l.openAgain().is(1, LSN(len(pending)))
-	})
-}
-
-func TestCancelledContext(t *testing.T) {
-	l := open(t, Options{}).fill(2)
-	gone, cancel := context.WithCancel(ctx)
-	cancel()
-	p := l.async("x")
-	require.ErrorIs(t, p.Wait(gone), context.Canceled)
-	require.NoError(t, p.Wait(ctx))
-	require.ErrorIs(t, second(collect(l.Follow(gone, 4))), context.Canceled)
-	r := l.reader(1, 3)
-	require.ErrorIs(t, r.Wait(gone), context.Canceled)
-	l.is(1, 3)
-}
-
-// Nothing is left open. A bubble ends only when all its goroutines have.
-
-func TestNoDescriptorIsLeaked(t *testing.T) {
-	dir := t.TempDir()
-	open := func(o Options) error {
-		l, err := Open(dir+"/log", &o)
-		if err != nil {
-			return err
-		}
-		return l.Close()
-	}
-	round := func() {
-		l := openAt(t, dir+"/log", Options{SegmentSize: small})
-		l.life, l.want = 0, map[LSN]string{}
-		l.reset(1)
-		l.life = 0
-		l.fill(150)
-		v := l.view().is(1, 150)
-		require.ErrorIs(t, open(Options{}), ErrLocked)
-		l.truncateFront(30)
-		l.truncateBack(100)
-		later()
-		require.NoError(t, second(collect(v.Records(v.LastLSN()))))
-		v.close()
-		l.reopen().is(30, 100)
-		l.reader(40, 50)
-		l.close()
-		require.ErrorIs(t, open(Options{ExpectLSN: 1 << 40}), ErrCorrupt)
-		require.Error(t, open(Options{SegmentSize: 1}))
-	}
-	round()
-	before := descriptors(t, "/")
-	for range 3 {
-		round()
-	}
-	require.Equal(t, before, descriptors(t, "/"))
-}
-
-func TestNoGoroutineIsLeaked(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := open(t, Options{SegmentSize: small}).fillSegments(3)
-		v := l.view()
-		for range 3 {
-			go func() { _, _ = collect(l.Follow(ctx, 1)) }()
-			go func() { _, _ = collect(v.Follow(ctx, 1)) }()
-		}
-		synctest.Wait()
-		v.close()
-		l.close()
-		synctest.Wait()
-	})
-}
-
-func TestFailedOpenLeaksNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := open(t, Options{SegmentSize: small}).fillSegments(3)
-		image := l.memory().Clone()
-		s := l.Segments()[2]
-		l.close()
-		change(t, image, s.Path, s.Size+24, "torn")
-		for at := range 100 {
-			f := memfs.NewFaulty(image.Clone())
-			f.Set(memfs.Fault{At: at})
-			k, err := Open("log", &Options{FS: f, SegmentSize: small})
-			hit := f.Hits() > 0
-			f.Clear()
-			if err == nil {
-				require.NoError(t, k.Close())
-			} else {
-				require.ErrorIs(t, err, syscall.EIO)
-			}
-			if !hit {
-				require.NoError(t, err)
-				require.Greater(t, at, 20)
-				return
-			}
-			lock, err := f.Lock("log/LOCK")
-			require.NoError(t, err, "call %d: the lock is held", at)
-			require.NoError(t, lock.Close())
-		}
-		t.Fatal("Open does not end")
-	})
-}
-
-// TestOpenSaysWhetherTheLogHasFailed while it completed a recovery. A full disk is no failure.
-func TestOpenSaysWhetherTheLogHasFailed(t *testing.T) {
-	for _, c := range []struct {
-		op   vfs.Op
-		err  syscall.Errno
-		want error
-	}{{vfs.SyncDir, syscall.EIO, ErrFailed}, {vfs.Create, syscall.ENOSPC, ErrNoSpace}} {
-		synctest.Test(t, func(t *testing.T) {
-			l := open(t, Options{}).fill(9)
-			l.dies(l.memory())
-			rot(t, l.memory(), segment1, "record 3")
-			var failures []error
-			_, err := Open(l.dir, &Options{Recovery: PointInTime, ReuseLSNs: true, FS: intercept(l.memory(), func(call vfs.Call) error {
-				if call.Op == c.op {
-					return c.err
-				}
-				return nil
-			}), Hooks: Hooks{Failed: func(err error) { failures = append(failures, err) }}})
-			require.ErrorIs(t, err, c.err)
-			require.ErrorIs(t, err, c.want)
-			synctest.Wait()
-			require.Equal(t, c.want == ErrFailed, len(failures) == 1)
-			if len(failures) > 0 {
-				require.ErrorIs(t, failures[0], ErrFailed)
-			}
-		})
-	}
-}
-
-// TestPointInTimeSaysThatTheOnlySegmentIsGone, and settles that: the next Open finds
-// nothing amiss.
-func TestPointInTimeSaysThatTheOnlySegmentIsGone(t *testing.T) {
-	l := open(t, Options{}).fill(1)
-	l.close()
-	require.NoError(t, l.fs.Remove(segment1))
-	refused(t, l.memory(), Options{}, ErrCorrupt, segment1)
-	l.opts.Recovery, l.opts.ReuseLSNs = PointInTime, true
-	l.openAgain()
-	require.NotEmpty(t, l.Recovery().Corruptions)
-	l.opts.Recovery = Strict
-	l.reopen()
-}
-
-// TestLossOfTheSegmentThatARecoveryBeganIsNoticed, though nothing was appended to it.
-func TestLossOfTheSegmentThatARecoveryBeganIsNoticed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := open(t, Options{}).fill(3)
-		l.dies(l.memory())
-		l.tearTail()
-		l.openAgain()
-		pass(time.Second)
-		l.dies(l.memory())
-		require.NoError(t, l.fs.Remove(segment2))
-		refused(t, l.memory(), Options{}, ErrCorrupt, segment2)
-	})
-}
-
-// TestOfAFailedLogTruncateFrontSaysSo, whatever the truncations that failed were to
-// do.
-func TestOfAFailedLogTruncateFrontSaysSo(t *testing.T) {
-	l, faulty := faultyLog(t, Options{})
-	l.fill(6)
-	faulty.Set(memfs.Fault{Sticky: true, Match: on(vfs.Sync)})
-	require.ErrorIs(t, l.TruncateBack(2), ErrFailed)
-	for first := LSN(1); first < 9; first++ {
-		require.ErrorIs(t, l.TruncateFront(first), ErrFailed)
-	}
-}
-
 // TestDirectoryThatCannotBeMadeDurableIsNotUsed: its parent may be written to, and not
 // read. The second Open does not take it for an old one.
 func TestDirectoryThatCannotBeMadeDurableIsNotUsed(t *testing.T) {
@@ -562,4 +121,59 @@ func TestDirectoryThatCannotBeMadeDurableIsNotUsed(t *testing.T) {
 	l := open(t, Options{FS: faulty}).fill(1)
 	faulty.Set(memfs.Fault{Sticky: true, Err: syscall.EACCES, Match: onFile(vfs.SyncDir, ".")})
 	l.reopen().is(1, 1)
+}
+
+// Open makes the names above a new log durable as far as that can be done, and as far as it
+// may have made them.
+func TestNewLogBelowDirectoriesThatCannotBeSynced(t *testing.T) {
+	const dir = "/image/mount/a/log"
+	for name, c := range map[string]struct {
+		mount string // what is above it is of another file system
+		fails string // a directory that cannot be synced
+		err   error
+		want  error // of Open
+	}{
+		"read-only image above the mount":            {"/image/mount", "/image", syscall.EINVAL, nil},
+		"anything above the mount":                   {"/image/mount", "/image", syscall.EIO, nil},
+		"read-only directory":                        {"", "/image", syscall.EROFS, nil},
+		"directory that knows no sync":               {"", "/image", syscall.EINVAL, nil},
+		"directory for which sync is not supported":  {"", "/", syscall.EOPNOTSUPP, nil},
+		"directory whose sync is not there":          {"", "/", syscall.ENOTSUP, nil},
+		"directory that may not be read":             {"", "/", fs.ErrPermission, nil},
+		"directory that fails":                       {"", "/image", syscall.EIO, syscall.EIO},
+		"mount that fails":                           {"/image/mount", "/image/mount", syscall.EIO, syscall.EIO},
+		"directory below the mount, made by an Open": {"/image/mount", "/image/mount/a", syscall.EIO, syscall.EIO},
+	} {
+		t.Run(name, func(t *testing.T) {
+			mem := memfs.NewMem()
+			if c.mount != "" {
+				mem.Mount(c.mount)
+			}
+			require.NoError(t, vfs.MakeDir(mem, dir))
+			synced := map[string]bool{}
+			l, err := Open(dir, &Options{FS: intercept(mem, func(call vfs.Call) error {
+				if call.Op == vfs.SyncDir {
+					synced[filepath.ToSlash(call.Name)] = true
+					if filepath.ToSlash(call.Name) == c.fails {
+						return &fs.PathError{Op: "sync", Path: call.Name, Err: c.err}
+					}
+				}
+				return nil
+			})})
+			require.ErrorIs(t, err, c.want)
+			if err == nil {
+				require.NoError(t, l.Close())
+				require.True(t, synced["/image/mount/a"] && synced["/image/mount"], "%v", synced)
+				require.Equal(t, c.mount == "", synced["/image"] && synced["/"], "%v", synced)
+			}
+		})
+	}
+}
+
+func TestRootOfAMountedFileSystem(t *testing.T) {
+	fsys := vfs.OS()
+	dir := t.TempDir()
+	require.False(t, fsys.IsRoot(dir))
+	require.False(t, fsys.IsRoot(filepath.Join(dir, "none")))
+	require.False(t, fsys.IsRoot("/"))
 }

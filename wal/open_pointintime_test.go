@@ -12,44 +12,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
-
-// TestRecoveryNeedsFewDescriptors in each mode, with damage and without.
-func TestRecoveryNeedsFewDescriptors(t *testing.T) {
-	t.Parallel()
-	l := open(t, Options{SegmentSize: small})
-	segments := scale.Pick[LSN](t, 400, 2_000, 2_000, 2_000) // more than the descriptors
-	for range segments {
-		l.fill(1)
-		require.NoError(t, l.Rotate())
-	}
-	l.fill(1).close()
-	for _, damaged := range []bool{false, true} {
-		if damaged {
-			rot(t, l.fs, segment.Path(l.dir, 200), l.want[200])
-		}
-		for _, o := range []Options{{}, {Recovery: Paranoid}, {Recovery: PointInTime, ReuseLSNs: true, ReadOnly: true}, {Recovery: PointInTime, ReuseLSNs: true}} {
-			if damaged && o.Recovery != PointInTime {
-				continue
-			}
-			mem := l.memory().Clone()
-			mem.SetOpen(256)
-			o.FS, o.SegmentSize = vfs.NewPool(mem, 100), small
-			k, err := Open(l.dir, &o)
-			require.NoError(t, err, "mode %d, read-only %v", o.Recovery, o.ReadOnly)
-			want := segments + 1
-			if damaged {
-				want = 199
-			}
-			require.Equal(t, want, k.LastLSN())
-			require.NoError(t, k.Close())
-		}
-	}
-}
 
 // TestPointInTimeKeepsOnlyWhatLiesBehindDamage and removes what Strict does: what a
 // truncation left, what was made ready, and what is dead after a pin.
@@ -385,4 +351,18 @@ func TestWhatIsGivenUpIsPutAside(t *testing.T) {
 		l.reopen()
 		require.Contains(t, list(t, l.fs, l.dir), filepath.Base(segment1)+segment.QuarantinedExt)
 	}
+}
+
+// TestPointInTimeSaysThatTheOnlySegmentIsGone, and settles that: the next Open finds
+// nothing amiss.
+func TestPointInTimeSaysThatTheOnlySegmentIsGone(t *testing.T) {
+	l := open(t, Options{}).fill(1)
+	l.close()
+	require.NoError(t, l.fs.Remove(segment1))
+	refused(t, l.memory(), Options{}, ErrCorrupt, segment1)
+	l.opts.Recovery, l.opts.ReuseLSNs = PointInTime, true
+	l.openAgain()
+	require.NotEmpty(t, l.Recovery().Corruptions)
+	l.opts.Recovery = Strict
+	l.reopen()
 }

@@ -1,15 +1,109 @@
 package wal
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/testkit/scale"
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/segment"
 )
+
+// TestRecoveryNeedsFewDescriptors in each mode, with damage and without.
+func TestRecoveryNeedsFewDescriptors(t *testing.T) {
+	t.Parallel()
+	l := open(t, Options{SegmentSize: small})
+	segments := scale.Pick[LSN](t, 400, 2_000, 2_000, 2_000) // more than the descriptors
+	for range segments {
+		l.fill(1)
+		require.NoError(t, l.Rotate())
+	}
+	l.fill(1).close()
+	for _, damaged := range []bool{false, true} {
+		if damaged {
+			rot(t, l.fs, segment.Path(l.dir, 200), l.want[200])
+		}
+		for _, o := range []Options{{}, {Recovery: Paranoid}, {Recovery: PointInTime, ReuseLSNs: true, ReadOnly: true}, {Recovery: PointInTime, ReuseLSNs: true}} {
+			if damaged && o.Recovery != PointInTime {
+				continue
+			}
+			mem := l.memory().Clone()
+			mem.SetOpen(256)
+			o.FS, o.SegmentSize = vfs.NewPool(mem, 100), small
+			k, err := Open(l.dir, &o)
+			require.NoError(t, err, "mode %d, read-only %v", o.Recovery, o.ReadOnly)
+			want := segments + 1
+			if damaged {
+				want = 199
+			}
+			require.Equal(t, want, k.LastLSN())
+			require.NoError(t, k.Close())
+		}
+	}
+}
+
+func TestTornWriteSparesTheDurableRecordsOfItsSector(t *testing.T) {
+	for _, unit := range []int{512, 4096} {
+		fsys, m := moment(memfs.NewCrash(unit), onFile(vfs.Sync, segment1))
+		l := open(t, Options{FS: fsys, SegmentSize: small}).fill(6)
+		_, states := m.taken()
+		l.each(states[5], func(k *testLog) {
+			require.GreaterOrEqual(t, k.LastLSN(), LSN(5))
+			k.is(1, k.LastLSN())
+		})
+	}
+}
+
+func TestGroupThatWasCutInItsMiddleIsNoDamageLater(t *testing.T) {
+	bubble(t, Options{}, func(t *testing.T, l *testLog) { // on a real clock, the flusher may take the first records
+		for lsn := LSN(1); lsn <= 4; lsn++ {
+			l.async(text(lsn, 0))
+		}
+		l.append("the fifth") // one group of five
+		require.EqualValues(t, 1, l.Stats().Groups)
+		image := l.memory().Clone()
+		rot(t, image, segment1, "record 3 ")
+		k := l.on(image).is(1, 2)
+		k.life++
+		k.fill(3).exact(1, 5)
+		require.NoError(t, k.Rotate())
+		k.fill(1).exact(1, 6)
+	})
+}
+
+func TestBatchOfWhichAPartWasWrittenIsNotThere(t *testing.T) {
+	for short := 0; short < 3000; short += 250 {
+		mem := memfs.NewMem()
+		f := memfs.NewFaulty(mem)
+		l := open(t, Options{FS: f, Sync: SyncNone}).fill(3)
+		f.Set(memfs.Fault{Match: onFile(vfs.WriteAt, segment1), Short: short})
+		_, err := l.AppendBatch(newBatch(strings.Repeat("a", 1000), strings.Repeat("b", 1000), strings.Repeat("c", 1000)))
+		require.ErrorIs(t, err, ErrUnknownOutcome)
+		l.is(1, 3)
+		l.on(mem.Clone()).is(1, 3)
+	}
+}
+
+func TestWhatARecoveryHandedOutIsProved(t *testing.T) {
+	l := open(t, Options{Sync: SyncNone}).fill(20)
+	image := l.memory().Clone()
+	rot(t, image, segment1, "record 7 ")
+	l.on(image).is(1, 6) // nothing says that it was durable
+	image = l.killed().memory().Clone()
+	rot(t, image, segment1, "record 7 ")
+	k, err := Open("log", &Options{FS: image})
+	if err == nil {
+		require.Equal(t, LSN(20), k.LastLSN())
+		err = errors.Join(second(k.Read(7, nil)), k.Close())
+	}
+	require.ErrorIs(t, err, ErrCorrupt)
+}
 
 // diedUnmarked returns a log whose writer has died right after its second append.
 func diedUnmarked(t *testing.T, disk *memfs.Crash) *testLog {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -158,83 +159,117 @@ func TestFollowerWaitsAtATornTail(t *testing.T) {
 	})
 }
 
-// flip flips one bit of a file, and returns a copy of the file system with that file.
-func flip(t testing.TB, mem *memfs.Mem, path string, bit int64) *memfs.Mem {
-	t.Helper()
-	mem = mem.Clone()
-	change(t, mem, path, bit/8, string([]byte{content(t, mem, path)[bit/8] ^ 1<<(bit%8)}))
-	return mem
+// Readers find damage, whatever the page that it is in.
+func TestReadersVerifyEveryRecord(t *testing.T) {
+	l := open(t, Options{}).fill(50)
+	rot(t, l.fs, segment1, l.want[30])
+	texts, err := collect(l.Records(1))
+	require.Len(t, texts, 29)
+	at := damageOf(t, err)
+	require.Equal(t, LSN(30), at.LSN)
+	require.Equal(t, "log/0000000000000001.seg", filepath.ToSlash(at.Path))
+	require.NotZero(t, at.Offset)
+	require.ErrorIs(t, second(l.Read(30, nil)), ErrCorrupt)
+	for lsn := range l.want {
+		if lsn != 30 {
+			require.Equal(t, l.want[lsn], string(l.read(lsn)))
+		}
+	}
 }
 
-// TestOpenKeepsTheLastRecordAfterAFlippedBit, wherever in its group the bit is. The first group of a
-// segment has the opening too.
-func TestOpenKeepsTheLastRecordAfterAFlippedBit(t *testing.T) {
-	for _, before := range []int{0, 3} {
-		bubble(t, Options{SegmentSize: MinSegmentSize}, func(t *testing.T, l *testLog) {
-			from := int64(segment.HeaderSize)
-			if before > 0 {
-				from = l.fill(before).Segments()[0].Size
+func TestReadErrorIsNoDamage(t *testing.T) {
+	l, f := faultyLog(t, Options{})
+	l.fill(5)
+	f.Set(memfs.Fault{Match: on(vfs.ReadAt), Sticky: true})
+	_, err := l.Read(3, nil)
+	require.NotErrorIs(t, err, ErrCorrupt)
+	require.ErrorContains(t, err, "input/output error")
+	_, err = collect(l.Records(1))
+	require.NotErrorIs(t, err, ErrCorrupt)
+	require.ErrorContains(t, err, "input/output error")
+	f.Clear()
+	l.is(1, 5).fill(1)
+}
+
+// TestReaderBeginsBehindDamage: a record that does not verify keeps nobody from those after
+// it, which Read returns too.
+func TestReaderBeginsBehindDamage(t *testing.T) {
+	l := open(t, Options{})
+	l.batch(200, nil)
+	l.reopen()
+	rot(t, l.fs, segment1, l.want[100])
+	for from := LSN(101); from < 140; from++ {
+		l.reader(from, 200)
+	}
+	r := l.readerAt(90)
+	for range 10 {
+		require.True(t, r.Next())
+	}
+	require.False(t, r.Next())
+	require.ErrorIs(t, r.Err(), ErrCorrupt)
+}
+
+// TestReadAroundDamageWithoutAnIndex: the seal, which has the index, is damaged too.
+func TestReadAroundDamageWithoutAnIndex(t *testing.T) {
+	for what, off := range map[string]int64{"data": 0, "length": -segment.FrameHeaderSize} {
+		t.Run(what, func(t *testing.T) {
+			l := open(t, Options{})
+			l.batch(60, func(b *Batch) { b.SetMeta([]byte("meta")) })
+			l.fill(40)
+			require.NoError(t, l.Rotate())
+			l.fill(1).reopen()
+			end := l.Segments()[0].Size
+			l.close()
+			at := strings.Index(string(content(t, l.fs, segment1)), l.want[50])
+			change(t, l.fs, segment1, int64(at)+off, "\x40")
+			change(t, l.fs, segment1, end+20, "\xff\xff\xff\xff")
+			for _, lsn := range []LSN{1, 49, 61, 99, 101} {
+				l.openAgain().read(lsn)
+				l.read(61)
+				if l.reopen(); lsn > 50 {
+					l.reader(lsn, 101)
+				}
+				l.close()
 			}
-			to, last := l.fill(1).Segments()[0].Size, l.LastLSN()
-			l.settle()
-			for bit := 8 * from; bit < 8*to; bit += 13 {
-				k := l.on(flip(t, l.memory(), segment1, bit))
-				require.Equal(t, last, k.LastLSN(), "bit %d is flipped back", bit)
-				require.Equal(t, []recovery.Place{{Path: k.Segments()[0].Path, Off: bit / 8}}, k.Recovery().Flipped)
-				require.Equal(t, recovery.TailClean, k.Recovery().Tail)
-				k.reopen().is(1, last).close()
-			}
+			l.openAgain().damagedAt(50)
 		})
 	}
 }
 
-func TestSearchForAFlippedBitIsBounded(t *testing.T) {
-	for size, want := range map[int]LSN{16 << 10: 2, 16<<10 + 1: 1} {
-		bubble(t, Options{}, func(t *testing.T, l *testLog) {
-			end := l.fill(1).append(strings.Repeat("x", size)).Segments()[0].Size
-			l.settle()
-			k := l.on(flip(t, l.memory(), segment1, 8*(end-int64(size)+100)))
-			require.Equal(t, want, k.LastLSN(), "a record of %d bytes", size)
-		})
-	}
+// TestReadAfterADamagedHeader: a record has its own checksum, so the header of its group is not
+// needed. A reader that comes to the header reports it.
+func TestReadAfterADamagedHeader(t *testing.T) {
+	l := open(t, Options{}).fill(1000)
+	require.NoError(t, l.Rotate())
+	l.fill(1).reopen()
+	at := strings.Index(string(content(t, l.fs, segment1)), l.want[500])
+	change(t, l.fs, segment1, int64(at)-segment.FrameHeaderSize-segment.GroupHeaderSize, "rotten")
+	l.read(500)
+	l.read(499)
+	l.read(900)
+	r := l.reader(498, 499)
+	require.False(t, r.Next())
+	require.Equal(t, LSN(500), damageOf(t, r.Err()).LSN)
+	l.reader(900, 1001)
 }
 
-func TestOnlyAWriterThatCanOpenTheLogFlipsABitBack(t *testing.T) {
-	bubble(t, Options{}, func(t *testing.T, l *testLog) {
-		l.fill(3).moreSegments(2)
-		last := l.fill(1).Segments()[2]
-		l.settle()
-		flipped := func() *memfs.Mem { return flip(t, l.memory(), last.Path, 8*(last.Size-9)) }
-
-		refused(t, flipped(), Options{Recovery: Paranoid}, ErrCorrupt)
-		require.Equal(t, LSN(5), l.viewOn(flipped()).LastLSN())
-		mem := flipped()
-		require.NoError(t, mem.Remove(segment2))
-		before := files(t, mem, "log")
-		refused(t, mem, Options{}, ErrCorrupt)
-		require.Equal(t, before, files(t, mem, "log"), "a log with other damage stays as it is")
-
-		var logged lines
-		l.opts.ExpectLSN, l.opts.Logger = 6, logged.logger()
-		l.on(flipped()).is(1, 6).close()
-		require.Len(t, logged.with("WARN", "flipped bit"), 1)
-	})
-}
-
-// TestLossOfTheSegmentOfAShortRunIsReported: the process dies right after its first acknowledgement.
-func TestLossOfTheSegmentOfAShortRunIsReported(t *testing.T) {
-	for name, begin := range map[string]func(l *testLog){
-		"Open":         func(l *testLog) { l.reopen().fill(1) },
-		"a truncation": func(l *testLog) { pass(time.Second); l.batch(1, func(b *Batch) { b.TruncateBack(5) }) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, Options{}, func(t *testing.T, l *testLog) {
-				begin(l.fill(10))
-				l.settle()
-				left := l.memory().Clone()
-				require.NoError(t, left.Remove(l.Segments()[1].Path))
-				refused(t, left, Options{}, ErrCorrupt, "the file is missing")
-			})
-		})
-	}
+// TestReadPastADamagedLength in the segment that takes appends: its index goes on.
+func TestReadPastADamagedLength(t *testing.T) {
+	l := open(t, Options{})
+	l.batch(60, nil)
+	l.fill(40)
+	at := strings.Index(string(content(t, l.fs, segment1)), l.want[50])
+	change(t, l.fs, segment1, int64(at-segment.FrameHeaderSize), "\x40")
+	live, err := l.segments()[0].Index()
+	require.NoError(t, err)
+	l.read(61)
+	l.reader(61, 100)
+	l.damagedAt(50)
+	still, err := l.segments()[0].Index()
+	require.NoError(t, err)
+	require.Same(t, live, still)
+	n := live.Len()
+	l.fill(1000)
+	require.Greater(t, live.Len(), n)
+	l.reader(61, 1100)
 }

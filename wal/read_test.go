@@ -12,6 +12,19 @@ import (
 	"github.com/tidemark/tidemark/segment"
 )
 
+func TestReadAppendsToItsDestination(t *testing.T) {
+	l := open(t, Options{}).fill(2)
+	dst := make([]byte, 3, 1000)
+	copy(dst, "abc")
+	got, err := l.Read(2, dst)
+	require.NoError(t, err)
+	require.Equal(t, "abc"+l.want[2], string(got))
+	require.Same(t, &dst[0], &got[0], "there was room")
+	got, err = l.Read(3, dst)
+	require.ErrorIs(t, err, ErrNotFound)
+	require.Equal(t, "abc", string(got))
+}
+
 // shortReads are the ways to read the record at lsn alone. kept is a reader that has read before.
 var shortReads = map[string]func(l *testLog, kept *Reader, lsn LSN) Record{
 	"Records": func(l *testLog, _ *Reader, lsn LSN) Record {
@@ -110,4 +123,56 @@ func TestReaderThatReadsOnReadsLargePieces(t *testing.T) {
 		l.goesOn(r, 2, l.LastLSN())
 		require.LessOrEqual(t, reads.Load(), int64(5+2*len(l.Segments())))
 	}
+}
+
+// TestReadersOfManySegmentsKeepFewFilesOpen reads a log that has more segments than files may be
+// open, in this run and in the next.
+func TestReadersOfManySegmentsKeepFewFilesOpen(t *testing.T) {
+	const segments = 100
+	mem := memfs.NewMem()
+	mem.SetOpen(10)
+	l := open(t, Options{FS: vfs.NewPool(mem, 1000), SegmentSize: small})
+	l.moreSegments(segments)
+	for range 2 {
+		for range 2 {
+			texts, err := collect(l.Records(1))
+			require.NoError(t, err)
+			require.Equal(t, segments, len(texts))
+			l.is(1, segments)
+		}
+		l.reopen()
+	}
+}
+
+// TestIndexesTakeBoundedMemory: those of this run, those read from seals, and those built
+// anew, as long as the segments are there.
+func TestIndexesTakeBoundedMemory(t *testing.T) {
+	l := open(t, Options{SegmentSize: small})
+	for run, most := range []int64{4096, 64, 64} {
+		l.indexes().Most = most
+		if run == 0 {
+			l.moreSegments(100)
+		}
+		l.holds(l.FirstLSN(), l.LastLSN())
+		l.settle()
+		require.LessOrEqual(t, l.indexes().Bytes(), most)
+		require.NotZero(t, l.indexes().Bytes())
+		l.truncateFront(l.FirstLSN() + 10)
+		l.close()
+		require.Zero(t, l.indexes().Bytes())
+		l.openAgain()
+	}
+}
+
+func TestDataHandedOutIsNoViewOfTheFile(t *testing.T) {
+	everywhere(t, Options{}, func(t *testing.T, l *testLog) {
+		l.fill(1)
+		data := l.read(1)
+		r := l.reader(1, 1)
+		path := l.Segments()[0].Path
+		change(t, l.fs, path, segment.HeaderSize, strings.Repeat("another's", 100))
+		require.Equal(t, l.want[1], string(data))
+		require.Equal(t, l.want[1], string(r.Record().Data))
+		require.ErrorIs(t, second(l.Read(1, nil)), ErrCorrupt)
+	})
 }

@@ -424,3 +424,23 @@ func TestFollowOfADamagedLogLooksSeldom(t *testing.T) {
 		require.Less(t, looks.Load(), int64(3000), "one look leads to the next")
 	})
 }
+
+// TestReadOnlyLogThatIsIdleReadsLittle looks again and again at a log that
+// nobody writes to, and once after an append.
+func TestReadOnlyLogThatIsIdleReadsLittle(t *testing.T) {
+	bubble(t, Options{firstSegment: 1 << 20}, func(t *testing.T, l *testLog) {
+		l.append(string(make([]byte, 1000)))
+		pass(time.Second) // its mark is written
+		fsys, read, _ := watched(l)
+		v := l.viewOn(fsys)
+		require.Greater(t, read.Swap(0), int64(1<<19), "it scans the segment once")
+		for range 10 {
+			later()
+			require.EqualValues(t, 1, v.LastLSN())
+		}
+		require.Less(t, read.Load(), int64(10*(8192+64+4096+1)))
+		l.fill(1)
+		later()
+		require.EqualValues(t, 2, v.LastLSN())
+	})
+}

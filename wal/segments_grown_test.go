@@ -136,3 +136,17 @@ func TestPowerLossDuringAGrowthIsNoDamage(t *testing.T) {
 		}
 	})
 }
+
+func TestSmallSegmentGrowsInPlace(t *testing.T) {
+	kindsOfLog(t, 256*mib, func(t *testing.T, disk *memfs.Mem, o Options) {
+		o.FirstSegmentSize, o.GrowTo = MinSegmentSize, 256*kib
+		l := openAt(t, "log", o)
+		before := freeOn(t, disk)
+		l.write(16 * kib)
+		require.LessOrEqual(t, before-freeOn(t, disk), int64(64*kib), "bytes for 16 KiB of records")
+		l.write(208 * kib)
+		require.Len(t, l.Segments(), 1)
+		l.write(mib)
+		require.Greater(t, len(l.Segments()), 1)
+	})
+}

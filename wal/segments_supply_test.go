@@ -318,3 +318,33 @@ func TestCloseWaitsForTheBackgroundAndNoLonger(t *testing.T) {
 		require.True(t, l.openAgain().Segments()[0].Sealed)
 	})
 }
+
+func TestKeepReadyHasTheSegmentForATruncation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fsys := memfs.NewMem()
+		l := open(t, Options{FS: fsys, KeepReady: true})
+		l.append("one", "two", "three", "four")
+		for _, truncate := range []func(*Batch){func(b *Batch) { b.TruncateBack(3) }, func(b *Batch) { b.TruncateAll(9) }} {
+			pass(time.Second)
+			names, err := fsys.List(filepath.Dir(l.Segments()[0].Path))
+			require.NoError(t, err)
+			var b Batch
+			truncate(&b)
+			b.Add([]byte("new"))
+			require.NoError(t, second(l.AppendBatch(&b)))
+			all := l.Segments()
+			require.Contains(t, names, filepath.Base(all[len(all)-1].Path), "the segment was not ready")
+		}
+	})
+}
+
+func TestKeepReadyLetsSegmentsGrow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := open(t, Options{FS: memfs.NewMem(), KeepReady: true, SegmentSize: 4 << 20})
+		for range 1000 {
+			l.append(strings.Repeat("x", 8<<10))
+			synctest.Wait()
+		}
+		require.Equal(t, 6, l.Stats().Segments, "two of 128 KiB, two of 1 MiB, then 2 and 4 MiB")
+	})
+}

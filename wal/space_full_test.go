@@ -1,7 +1,9 @@
 package wal
 
 import (
+	"bytes"
 	"errors"
+	"io/fs"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -262,4 +264,91 @@ func TestLossThatNobodyWaitedForRefusesAppends(t *testing.T) {
 		require.ErrorIs(t, l.Sync(), ErrNoSpace)
 		l.append("more")
 	})
+}
+
+func TestGroupsWrittenBeforeTheOneWithoutSpaceAreKept(t *testing.T) {
+	c := memfs.NewCrash(512)
+	bubble(t, Options{FS: c, SegmentSize: small}, func(t *testing.T, l *testLog) {
+		l.fill(1)
+		c.SetLimit(c.Used())
+		whole := l.async("whole")
+		cut, err := l.AppendAsync(make([]byte, 2*small))
+		require.NoError(t, err)
+		behind, err := l.AppendBatchAsync(func() *Batch { b := newBatch("behind"); b.SetMeta([]byte("m")); return b }())
+		require.NoError(t, err)
+		require.NoError(t, whole.Wait(ctx))
+		l.crashed().is(1, 2)
+		require.ErrorIs(t, cut.Wait(ctx), ErrNoSpace)
+		require.ErrorIs(t, behind.Wait(ctx), ErrNoSpace)
+		require.Nil(t, l.Meta())
+		l.is(1, 2)
+	})
+}
+
+func TestCutMakesDurableWhatIsBeforeIt(t *testing.T) {
+	c := memfs.NewCrash(512)
+	f := memfs.NewFaulty(c)
+	l := open(t, Options{FS: f, Sync: SyncNone}).fill(2)
+	f.Set(memfs.Fault{Match: onFile(vfs.WriteAt, segment1), Err: syscall.ENOSPC, Short: 30})
+	require.ErrorIs(t, second(l.Append([]byte("x"))), ErrNoSpace)
+	require.Equal(t, LSN(2), l.DurableLSN())
+	l.each(c.State(), func(k *testLog) { k.is(1, 2) })
+}
+
+func TestOpeningGroupWithoutSpaceLeavesAGapOfIDs(t *testing.T) {
+	l, f := faultyLog(t, Options{SegmentSize: small})
+	l.fill(1)
+	f.Set(memfs.Fault{Match: onFile(vfs.WriteAt, segment2), Err: syscall.ENOSPC, Short: 30})
+	require.ErrorIs(t, second(l.Append(make([]byte, small))), ErrNoSpace)
+	l.is(1, 1).fill(2)
+	segments := l.Segments()
+	require.Equal(t, []uint64{1, 3}, []uint64{segments[0].ID, segments[1].ID})
+	require.ErrorIs(t, second(l.fs.Open(segment2, vfs.ReadOnly)), fs.ErrNotExist, "it is not used again")
+	l.exact(1, 3)
+}
+
+func TestFailedSyncOfACutIsPoison(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		full := false
+		l := open(t, Options{FS: vfs.Wrap(memfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
+			switch {
+			case full && onFile(vfs.WriteAt, segment1)(c):
+				n, _ := do(70)
+				return n, syscall.ENOSPC
+			case full && onFile(vfs.Sync, segment1)(c):
+				return 0, syscall.EIO
+			}
+			return do(int(c.Size))
+		})}).fill(2)
+		full = true
+		err := second(l.Append(make([]byte, 100)))
+		require.ErrorIs(t, err, ErrUnknownOutcome)
+		require.NotErrorIs(t, err, ErrNoSpace, "nobody knows whether it comes back")
+		require.ErrorIs(t, second(l.Append(nil)), ErrFailed)
+		l.is(1, 2)
+	})
+}
+
+// TestSpaceBehindWhatWasCutIsGivenBack, unless a point-in-time recovery ended the log at damage:
+// it keeps what it gave up.
+func TestSpaceBehindWhatWasCutIsGivenBack(t *testing.T) {
+	for _, c := range []struct {
+		mode  RecoveryMode
+		rots  LSN // the last may be what a crash has left
+		keeps bool
+	}{{Strict, 3, false}, {PointInTime, 3, false}, {PointInTime, 2, true}} {
+		bubble(t, Options{SegmentSize: 64 << 10}, func(t *testing.T, l *testLog) {
+			l.fill(3)
+			rot(t, l.fs, segment1, l.want[c.rots])
+			was := content(t, l.fs, segment1)
+			require.Len(t, was, 64<<10)
+			l.opts.Recovery, l.opts.ReuseLSNs = c.mode, true
+			k := l.on(l.memory().Clone())
+			require.Equal(t, c.rots-1, k.LastLSN())
+			k.close()
+			now := content(t, k.fs, segment1)
+			require.Equal(t, c.keeps, bytes.Equal(was, now), "%+v", c)
+			require.True(t, c.keeps || bytes.HasPrefix(was, now), "%+v", c)
+		})
+	}
 }

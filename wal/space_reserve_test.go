@@ -273,14 +273,24 @@ func TestKeepFreeAsksTheRealDisk(t *testing.T) {
 	l.openAgain().append("one")
 }
 
-func TestSpaceOptionsAreChecked(t *testing.T) {
-	for words, o := range map[string]Options{
-		"Options.FirstSegmentSize is 4096, want 8192 to": {FirstSegmentSize: 4096},
-		"want 8192 to SegmentSize, 8192":                 {FirstSegmentSize: small + 1, SegmentSize: small},
-		"Options.KeepFree is -1":                         {KeepFree: -1},
-		"Options.StuckAfter is -1ns":                     {StuckAfter: -1},
-	} {
-		o.FS = NewMemFS()
-		require.ErrorContains(t, second(Open("log", &o)), words)
-	}
+func TestOnlyRecordsTakeTheHeadroom(t *testing.T) {
+	kindsOfLog(t, 16*mib, func(t *testing.T, disk *memfs.Mem, o Options) {
+		o.Headroom = 4 * mib
+		var logs []*testLog
+		for i := range 20 {
+			logs = append(logs, openAt(t, fmt.Sprint("log", i), o))
+		}
+		for freeOn(t, disk) > o.Headroom {
+			logs[0].write(16 * kib)
+			logs = append(logs[1:], logs[0])
+		}
+		before := freeOn(t, disk)
+		require.Greater(t, before, o.Headroom-64*kib, "free bytes")
+
+		late := openAt(t, "late", o)
+		late.write(mib)
+		pass(time.Second)
+		require.Greater(t, freeOn(t, disk), before-mib*3/2, "free bytes after 1 MiB of records")
+		require.Less(t, late.unused(disk)-(16*mib-before), int64(32*kib), "bytes reserved in the headroom")
+	})
 }

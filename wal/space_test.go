@@ -107,29 +107,6 @@ func TestNothingToWriteNeedsNoSpace(t *testing.T) {
 	l.exact(1, last)
 }
 
-// Sync does not report a loss that the Wait of the append has reported.
-func TestSyncDoesNotTellWhatEachWaitHasTold(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g := newGate(memfs.NewMem())
-		l := open(t, Options{FS: g}).fill(3)
-		synctest.Wait()
-		g.shut(t, onSegments(vfs.WriteAt), syscall.ENOSPC)
-		done := begin(func() error { return second(l.Append([]byte("x"))) })
-		list := make([]Pending, queueOps)
-		for i := range list {
-			var err error
-			list[i], err = l.AppendAsync(nil)
-			require.NoError(t, err)
-		}
-		g.open()
-		require.ErrorIs(t, <-done, ErrNoSpace)
-		for _, p := range list {
-			require.ErrorIs(t, p.Wait(ctx), ErrNoSpace)
-		}
-		require.NoError(t, l.Sync())
-	})
-}
-
 // An append that looks for space waits for the syncs of ended segments as others do, and goes on.
 func TestAppendLooksForSpaceWhileSyncsAreSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -185,4 +162,64 @@ func TestSegmentsFitIntoLittleSpace(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestNoSpaceIsCertainAndNotForEver(t *testing.T) {
+	l := open(t, Options{SegmentSize: small})
+	l.fill(50)
+	l.setMeta("m")
+	for range 3 {
+		l.full()
+		last := l.LastLSN()
+		l.is(1, last)
+		require.Equal(t, "m", string(l.Meta()))
+		for range 5 {
+			require.ErrorIs(t, second(l.Append([]byte("still full"))), ErrNoSpace)
+			require.ErrorIs(t, second(l.AppendAsync([]byte("still full"))), ErrNoSpace)
+		}
+		l.spaceLeft(-1)
+		l.is(1, last).fill(5).exact(1, last+5)
+	}
+	require.Equal(t, "m", string(l.Meta()))
+}
+
+func TestWithoutSpaceTheRestWorks(t *testing.T) {
+	l := open(t, Options{SegmentSize: small}).fill(300)
+	r := l.reader(1, 3)
+	l.full()
+	last := l.LastLSN()
+	l.is(1, last)
+	l.goesOn(r, 4, last)
+	l.spaceLeft(0)
+	l.truncateFront(150)
+	l.is(150, last)
+	require.NoError(t, l.Sync())
+	l.spaceLeft(0)
+	l.close()
+	l.spaceLeft(0)
+	l.openAgain().is(150, last)
+	l.spaceLeft(0)
+	l.truncateFront(290)
+	l.close()
+	l.spaceLeft(-1)
+	l.openAgain().fill(3).exact(290, last+3)
+}
+
+func TestOpenAfterACrashWithoutSpace(t *testing.T) {
+	l := open(t, Options{SegmentSize: small}).fill(100)
+	image := l.memory().Clone()
+	active := l.Segments()[len(l.Segments())-1]
+	change(t, image, active.Path, active.Size+24, "torn")
+	image.SetLimit(image.Used())
+	k := l.on(image).is(1, 100)
+	k.spaceLeft(-1)
+	k.fill(3).exact(1, 103)
+}
+
+func TestOpenOfANewLogWithoutSpace(t *testing.T) {
+	mem := memfs.NewMem()
+	mem.SetLimit(1000)
+	failsWith(t, second(Open("log", &Options{FS: mem})), syscall.ENOSPC, frontFile)
+	mem.SetLimit(0)
+	open(t, Options{FS: mem}).fill(1).is(1, 1)
 }

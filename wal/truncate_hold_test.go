@@ -1,16 +1,97 @@
 package wal
 
 import (
-	"fmt"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
+
+func TestHoldKeepsWhatItNeeds(t *testing.T) {
+	l := open(t, Options{SegmentSize: small}).fill(100)
+	low := l.hold("low", 30)
+	high := l.hold("high", 60)
+	require.Equal(t, 2, l.Stats().Holds)
+	l.truncateFront(90)
+	l.is(30, 100)
+	low.Move(50)
+	low.Move(40) // forward only
+	l.is(30, 100)
+	l.truncateFront(90)
+	l.is(50, 100)
+	low.Release()
+	low.Release()
+	low.Move(1)
+	l.is(50, 100) // releasing truncates nothing
+	l.truncateFront(90)
+	l.is(60, 100)
+	high.Release()
+	l.truncateFront(90)
+	l.exact(90, 100)
+	require.Zero(t, l.Stats().Holds)
+}
+
+func TestHoldBelowTheFirstRecordIsRefused(t *testing.T) {
+	l := open(t, Options{}).fill(10)
+	l.truncateFront(5)
+	_, err := l.Hold("snapshot", 4)
+	require.ErrorIs(t, err, ErrTruncated)
+	require.ErrorContains(t, err, `"snapshot"`)
+	h := l.hold("snapshot", 5)
+	h.Release()
+	h, err = l.Hold("at the end", 11)
+	require.NoError(t, err)
+	l.fill(5)
+	l.truncateFront(16)
+	l.is(11, 15)
+	h.Release()
+}
+
+func TestHoldBindsTruncateFrontOnly(t *testing.T) {
+	l := open(t, Options{}).fill(10)
+	h := l.hold("h", 5)
+	l.truncateBack(2)
+	l.is(1, 2)
+	l.fill(8)
+	l.truncateFront(9)
+	l.is(5, 10)
+	l.reset(3)
+	l.is(3, 2)
+	h.Release()
+}
+
+func TestHoldThatWasGivenBinds(t *testing.T) {
+	l := open(t, Options{Sync: SyncNone, SegmentSize: small}).fill(2000)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for first := LSN(1); first <= 2000; first += 3 {
+			require.NoError(t, l.TruncateFront(first))
+		}
+	})
+	given := 0
+	for range 3000 {
+		at := l.FirstLSN() + LSN(given%5)
+		h, err := l.Hold("h", at)
+		if err != nil {
+			require.ErrorIs(t, err, ErrTruncated)
+			continue
+		}
+		given++
+		if at <= l.LastLSN() {
+			require.NoError(t, second(l.Read(at, nil)))
+		}
+		require.LessOrEqual(t, l.FirstLSN(), at)
+		h.Release()
+	}
+	wg.Wait()
+	require.NotZero(t, given)
+}
 
 // A TruncateFront keeps what it is to drop reserved until it returns, whatever fails meanwhile.
 // So a Hold that was given is kept.
@@ -55,27 +136,6 @@ func TestHoldThatIsGivenOutlivesTheFailuresOfOthers(t *testing.T) {
 	}
 }
 
-// A TruncateFront waits, and an append that it was to drop is thrown away. Then it drops nothing, and
-// reserves nothing any more when it has returned.
-func TestTruncateFrontOfWhatWasThrownAwayDropsNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g := newGate(memfs.NewMem())
-		l := open(t, Options{FS: g}).fill(5)
-		synctest.Wait()
-		g.shut(t, onSegments(vfs.WriteAt), syscall.ENOSPC)
-		first := begin(func() error { return second(l.Append([]byte("x"))) })
-		p := l.async("y")
-		require.Equal(t, LSN(7), p.First)
-		front := begin(func() error { return l.TruncateFront(8) })
-		g.open()
-		require.ErrorIs(t, <-first, ErrNoSpace)
-		require.ErrorIs(t, p.Wait(ctx), ErrNoSpace)
-		require.ErrorIs(t, <-front, ErrNotFound)
-		require.NoError(t, second(l.Hold("h", 1)), "nothing is reserved any more")
-		l.fill(5).exact(1, 10)
-	})
-}
-
 // A Hold is given while a Reset waits for a TruncateFront. If the Reset is thrown away, the Hold
 // binds the TruncateFront.
 func TestHoldThatIsGivenBesideAResetOutlivesItsFailure(t *testing.T) {
@@ -118,65 +178,21 @@ func TestHoldIsOfARecordThatIsThere(t *testing.T) {
 	})
 }
 
-// TestTruncateBackBesideATruncationThatFails waits for it: what the truncation was to drop is
-// still there.
-func TestTruncateBackBesideATruncationThatFails(t *testing.T) {
-	for name, c := range map[string]struct {
-		match func(vfs.Call) bool
-		fails int // so many of these calls
-		other func(l *testLog) error
-	}{
-		"TruncateFront": {onFile(vfs.WriteAt, frontFile), 1, func(l *testLog) error { return l.TruncateFront(8) }},
-		"Reset":         {on(vfs.Create), 3, func(l *testLog) error { return l.Reset(100) }}, // it tries smaller segments, too
-	} {
-		for _, fails := range []bool{true, false} {
-			t.Run(fmt.Sprintf("%s, fails %v", name, fails), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					faulty := memfs.NewFaulty(memfs.NewMem())
-					g := newGate(faulty)
-					l := open(t, Options{FS: g, SegmentSize: 16 << 10}).fill(10)
-					synctest.Wait()
-					g.shut(t, c.match, nil)
-					left := c.fails
-					faulty.Decide(func(call vfs.Call) (memfs.Fault, bool) {
-						if !fails || left == 0 || !c.match(call) {
-							return memfs.Fault{}, false
-						}
-						left--
-						return memfs.Fault{Err: syscall.ENOSPC}, true
-					})
-					other := begin(func() error { return c.other(l) })
-					require.True(t, g.held())
-					back := begin(func() error { return l.TruncateBack(4) })
-					require.Empty(t, back, "it does not wait")
-					g.open()
-					if fails {
-						require.ErrorIs(t, <-other, ErrNoSpace)
-						require.NoError(t, <-back)
-						l.is(1, 4)
-					} else {
-						require.NoError(t, <-other)
-						require.ErrorIs(t, <-back, ErrTruncated)
-					}
-				})
-			})
-		}
-	}
-}
-
-// A TruncateBack to a record that is gone for good waits for no other truncation.
-func TestTruncateBackToWhatIsGoneIsRefusedAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g := newGate(memfs.NewMem())
-		l := open(t, Options{FS: g}).fill(10)
-		l.truncateFront(5)
-		synctest.Wait()
-		g.shut(t, onFile(vfs.WriteAt, frontFile), nil)
-		front := begin(func() error { return l.TruncateFront(8) })
-		back := begin(func() error { return l.TruncateBack(3) })
-		require.True(t, len(back) == 1, "it waits")
-		require.ErrorIs(t, <-back, ErrTruncated)
-		g.open()
-		require.NoError(t, <-front)
+func TestHoldsAreListed(t *testing.T) {
+	bubble(t, Options{}, func(t *testing.T, l *testLog) {
+		l.fill(9)
+		require.Empty(t, l.Holds())
+		began := time.Now()
+		slow, err := l.Hold("slow", 5)
+		require.NoError(t, err)
+		pass(time.Minute)
+		fast, err := l.Hold("fast", 3)
+		require.NoError(t, err)
+		require.Equal(t, []HoldInfo{{"fast", 3, time.Now()}, {"slow", 5, began}}, l.Holds())
+		fast.Move(8)
+		require.NoError(t, l.TruncateFront(9))
+		require.Equal(t, l.FirstLSN(), l.Holds()[0].LSN, "what limits the truncation")
+		slow.Release()
+		require.Equal(t, "fast", l.Holds()[0].Name)
 	})
 }

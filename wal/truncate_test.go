@@ -2,10 +2,9 @@ package wal
 
 import (
 	"fmt"
-	"sync"
-	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -207,165 +206,6 @@ func TestCutRecordsNeverComeBack(t *testing.T) {
 	l.exact(1, 0).fill(5).exact(1, 5)
 }
 
-func TestMetaOutlivesEverything(t *testing.T) {
-	l := open(t, Options{SegmentSize: small})
-	require.Nil(t, l.Meta())
-	l.fill(3).reopen()
-	require.Nil(t, l.Meta(), "never set")
-	check := func(want string) {
-		t.Helper()
-		require.Equal(t, want, string(l.Meta()))
-		l.reopen()
-		require.Equal(t, want, string(l.Meta()))
-	}
-	l.setMeta("one")
-	check("one")
-	l.fillSegments(4)
-	check("one")
-	l.truncateFront(l.LastLSN() + 1)
-	check("one")
-	l.batch(3, func(b *Batch) { b.SetMeta([]byte("two")) })
-	l.truncateBack(l.LastLSN() - 3)
-	check("two")
-	l.reset(1000)
-	check("two")
-	l.batch(0, func(b *Batch) { b.TruncateBack(999); b.SetMeta([]byte("three")) })
-	check("three")
-	require.NoError(t, l.Rotate())
-	check("three")
-	l.setMeta("")
-	require.NotNil(t, l.Meta())
-	check("")
-	require.NotNil(t, l.Meta(), "empty is set")
-}
-
-func TestMetaOfAnEmptyLog(t *testing.T) {
-	l := open(t, Options{FirstLSN: 7})
-	l.setMeta("vote")
-	l.setMeta("vote 2")
-	l.exact(7, 6)
-	require.Equal(t, "vote 2", string(l.Meta()))
-	l.fill(1).exact(7, 7)
-	require.Equal(t, "vote 2", string(l.Meta()))
-}
-
-// Holds.
-
-func TestHoldKeepsWhatItNeeds(t *testing.T) {
-	l := open(t, Options{SegmentSize: small}).fill(100)
-	low := l.hold("low", 30)
-	high := l.hold("high", 60)
-	require.Equal(t, 2, l.Stats().Holds)
-	l.truncateFront(90)
-	l.is(30, 100)
-	low.Move(50)
-	low.Move(40) // forward only
-	l.is(30, 100)
-	l.truncateFront(90)
-	l.is(50, 100)
-	low.Release()
-	low.Release()
-	low.Move(1)
-	l.is(50, 100) // releasing truncates nothing
-	l.truncateFront(90)
-	l.is(60, 100)
-	high.Release()
-	l.truncateFront(90)
-	l.exact(90, 100)
-	require.Zero(t, l.Stats().Holds)
-}
-
-func TestHoldBelowTheFirstRecordIsRefused(t *testing.T) {
-	l := open(t, Options{}).fill(10)
-	l.truncateFront(5)
-	_, err := l.Hold("snapshot", 4)
-	require.ErrorIs(t, err, ErrTruncated)
-	require.ErrorContains(t, err, `"snapshot"`)
-	h := l.hold("snapshot", 5)
-	h.Release()
-	h, err = l.Hold("at the end", 11)
-	require.NoError(t, err)
-	l.fill(5)
-	l.truncateFront(16)
-	l.is(11, 15)
-	h.Release()
-}
-
-func TestHoldBindsTruncateFrontOnly(t *testing.T) {
-	l := open(t, Options{}).fill(10)
-	h := l.hold("h", 5)
-	l.truncateBack(2)
-	l.is(1, 2)
-	l.fill(8)
-	l.truncateFront(9)
-	l.is(5, 10)
-	l.reset(3)
-	l.is(3, 2)
-	h.Release()
-}
-
-func TestHoldThatWasGivenBinds(t *testing.T) {
-	l := open(t, Options{Sync: SyncNone, SegmentSize: small}).fill(2000)
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for first := LSN(1); first <= 2000; first += 3 {
-			require.NoError(t, l.TruncateFront(first))
-		}
-	})
-	given := 0
-	for range 3000 {
-		at := l.FirstLSN() + LSN(given%5)
-		h, err := l.Hold("h", at)
-		if err != nil {
-			require.ErrorIs(t, err, ErrTruncated)
-			continue
-		}
-		given++
-		if at <= l.LastLSN() {
-			require.NoError(t, second(l.Read(at, nil)))
-		}
-		require.LessOrEqual(t, l.FirstLSN(), at)
-		h.Release()
-	}
-	wg.Wait()
-	require.NotZero(t, given)
-}
-
-// A truncation that fails takes back what it reserved, and nothing of a reset
-// that was ordered meanwhile.
-func TestTruncateFrontThatFailsLeavesAResetAlone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g := newGate(memfs.NewMem())
-		l := open(t, Options{FS: g}).fill(10)
-		g.shut(t, onFile(vfs.WriteAt, frontFile), syscall.ENOSPC)
-		front := begin(func() error { return l.TruncateFront(5) })
-		reset := begin(func() error { return l.Reset(100) })
-		g.open()
-		require.ErrorIs(t, <-front, ErrNoSpace)
-		require.NoError(t, <-reset)
-		l.is(100, 99)
-		require.ErrorIs(t, second(l.Hold("h", 50)), ErrTruncated)
-		require.ErrorIs(t, l.TruncateBack(50), ErrTruncated)
-		l.fill(2).exact(100, 101)
-	})
-}
-
-func TestTruncateFrontThatFailsDropsNothing(t *testing.T) {
-	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
-		l, f := faultyLog(t, Options{SegmentSize: small, Sync: policy})
-		l.fill(100)
-		require.NoError(t, l.Sync()) // FRONT is up to date
-		f.Set(memfs.Fault{Sticky: true, Err: syscall.ENOSPC, Match: onFile(vfs.WriteAt, frontFile)})
-		require.ErrorIs(t, l.TruncateFront(60), ErrNoSpace)
-		f.Clear()
-		h := l.hold("h", 1)
-		h.Release()
-		l.is(1, 100).fill(3)
-		l.truncateFront(60)
-		l.exact(60, 103)
-	}
-}
-
 func TestLSNsNeverOverflow(t *testing.T) {
 	const top = LSN(1) << 63 // half of all LSNs can be appended after it
 	l := open(t, Options{})
@@ -376,4 +216,111 @@ func TestLSNsNeverOverflow(t *testing.T) {
 	l.reset(top)
 	l.fill(3).exact(top, top+2)
 	open(t, Options{FirstLSN: top}).fill(3).exact(top, top+2)
+}
+
+func TestTruncateFrontDropsSegmentsWithOnlyOldMetas(t *testing.T) {
+	for name, records := range map[string]int{"an empty log": 0, "a log with a record after them": 1} {
+		for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
+			t.Run(fmt.Sprint(name, "/", policy), func(t *testing.T) {
+				truncations := 0
+				l := open(t, Options{Sync: policy, Hooks: Hooks{Truncated: func(_, _ LSN) { truncations++ }}}).fill(10)
+				l.truncateFront(11)
+				for i := range 5 {
+					l.setMeta(fmt.Sprint("vote ", i))
+					require.NoError(t, l.Rotate())
+				}
+				l.fill(records)
+				v := l.view()
+				l.truncateFront(10)
+				require.Len(t, l.Segments(), 6, "below FirstLSN, TruncateFront does nothing")
+
+				l.truncateFront(11)
+				require.Len(t, l.Segments(), 1, "the segments with only old metas are dropped")
+				later()
+				require.Len(t, v.Segments(), 1)
+				l.close()
+				require.Equal(t, 1, truncations, "only the first call changed FirstLSN")
+				l.openAgain().is(11, 10+LSN(records))
+				require.Equal(t, "vote 4", string(l.Meta()))
+			})
+		}
+	}
+}
+
+// The order of truncations and appends.
+
+func TestTruncationsAreOrderedBehindAsyncAppends(t *testing.T) {
+	bubble(t, Options{Sync: SyncNone}, func(t *testing.T, l *testLog) {
+		for range 5 {
+			l.async("x")
+		}
+		l.truncateFront(4) // which is not handed over yet
+		l.is(4, 5)
+		l.async("y")
+		l.truncateBack(5)
+		l.is(4, 5)
+		l.async("z")
+		l.reset(9)
+		l.is(9, 8)
+	})
+}
+
+func TestTruncationsAreDurableOnReturn(t *testing.T) {
+	for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
+		l := open(t, Options{FS: memfs.NewCrash(512), Sync: policy, SegmentSize: small}).fill(200)
+		require.NoError(t, l.Sync())
+		l.truncateBack(150)
+		l.crashed().is(1, 150)
+		l.truncateFront(70)
+		l.crashed().is(70, 150)
+		l.reset(10)
+		l.crashed().is(10, 9)
+		l.reset(1000)
+		l.crashed().is(1000, 999)
+	}
+}
+
+// TestResetTakesNoHarmFromATruncateFrontCalledBeforeIt: both wait for the same sync.
+// The truncation drops nothing that is appended after the reset.
+func TestResetTakesNoHarmFromATruncateFrontCalledBeforeIt(t *testing.T) {
+	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGate(memfs.NewMem())
+			l := open(t, Options{FS: g, Sync: policy}).fill(60)
+			g.shut(t, on(vfs.Sync), nil)
+			begin(func() error { return second(l.Append([]byte("hangs in its sync"))) })
+			truncated := begin(func() error { return l.TruncateFront(50) })
+			reset := begin(func() error { return l.Reset(5) })
+			for range 60 {
+				require.NoError(t, second(l.AppendAsync([]byte("new"))))
+			}
+			if h, err := l.Hold("reader", 5); policy == SyncAlways {
+				require.NoError(t, err)
+				h.Release() // it would bind the truncation
+			} else {
+				require.ErrorIs(t, err, ErrTruncated, "the truncation has begun")
+			}
+			g.open()
+			require.NoError(t, <-truncated)
+			require.NoError(t, <-reset)
+			require.NoError(t, l.Sync())
+			require.EqualValues(t, 5, l.FirstLSN())
+			require.EqualValues(t, 64, l.LastLSN())
+			require.Equal(t, "new", string(l.read(5)))
+		})
+	}
+}
+
+// TestSegmentsThatABusyLogDropsAreDeleted never lets the log rest.
+func TestSegmentsThatABusyLogDropsAreDeleted(t *testing.T) {
+	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval} {
+		bubble(t, Options{SegmentSize: small, Sync: policy, SyncEvery: 5 * time.Millisecond}, func(t *testing.T, l *testLog) {
+			l.fill(3)
+			for range 100 {
+				l.batch(1, func(b *Batch) { b.TruncateBack(3) })
+				pass(time.Millisecond)
+			}
+			require.Less(t, len(list(t, l.fs, l.dir)), 20)
+		})
+	}
 }
