@@ -63,7 +63,7 @@ func (l *Log) put(ctx context.Context, e commit.Entry, by manner) (commit.Place,
 	return l.line.Append(e)
 }
 
-// setMetaAside is source.Log.SetMetaAside.
+// setMetaAside is inner.Log.SetMetaAside.
 func (l *Log) setMetaAside(meta []byte) error {
 	var b Batch
 	b.SetMeta(meta)
@@ -74,12 +74,12 @@ func (l *Log) setMetaAside(meta []byte) error {
 	return err
 }
 
-// begin is source.Log.Begin.
+// begin is inner.Log.Begin.
 func (l *Log) begin(ctx context.Context, data []byte) (commit.Begun, error) {
 	return l.beginEntry(ctx, &commit.Entry{Data: data})
 }
 
-// beginPrefixed is source.Log.BeginPrefixed.
+// beginPrefixed is inner.Log.BeginPrefixed.
 func (l *Log) beginPrefixed(ctx context.Context, prefix [8]byte, data []byte) (commit.Begun, error) {
 	return l.beginEntry(ctx, &commit.Entry{Parts: [][]byte{prefix[:], data}})
 }

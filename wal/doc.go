@@ -227,7 +227,7 @@
 //
 // A read-only log has none of the first three. Instead, internal/viewer follows the directory.
 // Checkpoint, in checkpoint.go, lets internal/backup write the copy. Package archive reads the segments
-// through internal/source.
+// through internal/inner.
 //
 // These are the files here:
 //

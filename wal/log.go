@@ -14,9 +14,9 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/commit"
 	"github.com/tidemark/tidemark/wal/internal/holdsfile"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/internal/intake"
 	"github.com/tidemark/tidemark/wal/internal/redo"
-	"github.com/tidemark/tidemark/wal/internal/source"
 	"github.com/tidemark/tidemark/wal/internal/tail"
 	"github.com/tidemark/tidemark/wal/internal/viewer"
 )
@@ -36,7 +36,7 @@ type Record struct {
 
 // These let other packages of this module reach what has no public name.
 type (
-	tap       = source.Tap
+	tap       = inner.Tap
 	lender    = owner.Lender[*Log]
 	attendant = owner.Attendant
 	ownerPass = owner.Pass

@@ -22,7 +22,7 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/commit"
 	"github.com/tidemark/tidemark/wal/internal/holdsfile"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/internal/supply"
 	"github.com/tidemark/tidemark/wal/internal/tail"
 )
@@ -316,8 +316,8 @@ func newLog(dir string, o Options) *Log {
 	owned := !o.ReadOnly && owner.Granted(&o.ownerPass) != 0
 	l.lender = func(refusal error) *Log { return &Log{l.openLog, cmp.Or(l.refusal, refusal)} }
 	l.attendant = func() { l.line.Attend() }
-	l.tap = func() *source.Log {
-		return &source.Log{FS: l.fs, Dir: dir, Codec: l.codec, Chain: l.chain, Line: l.line, Viewer: l.viewer, Await: await, Owned: owned,
+	l.tap = func() *inner.Log {
+		return &inner.Log{FS: l.fs, Dir: dir, Codec: l.codec, Chain: l.chain, Line: l.line, Viewer: l.viewer, Await: await, Owned: owned,
 			Swept: func() {
 				if l.holds != nil {
 					l.holds.Released()

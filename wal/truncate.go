@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/wal/internal/commit"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // TruncateFront drops all records below first, and returns once that is durable. FirstLSN() is then
@@ -72,7 +72,7 @@ func (l *Log) Reclaim(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	err := source.Of(l).Reclaim(0)
+	err := inner.Of(l).Reclaim(0)
 	return cmp.Or(err, l.line.AwaitRemovals(ctx))
 }
 

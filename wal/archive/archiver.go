@@ -15,7 +15,7 @@ import (
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/chansync"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // Options are the options of [Start]. The zero value and a nil pointer lose nothing: the log keeps
@@ -59,7 +59,7 @@ type Options struct {
 // Archiver copies a log to an archive. Its methods are safe for concurrent use.
 type Archiver struct {
 	// Set by Start, then read-only.
-	log       *source.Log
+	log       *inner.Log
 	opts      Options
 	keep      *chain.SegmentHold
 	pieceSize int64
@@ -100,7 +100,7 @@ func start(log *wal.Log, store Store, opts *Options, host string, pieceSize int6
 		return nil, fmt.Errorf("archive: Options has Interval %v, MaxHeld %d, Keep %v and NewTimeline %d, want none below 0",
 			o.Interval, o.MaxHeld, o.Keep, o.NewTimeline)
 	}
-	a := &Archiver{log: source.Of(log), pieceSize: pieceSize, kick: make(chan struct{}, 1), writing: chansync.NewMutex(), snapshots: chansync.NewMutex()}
+	a := &Archiver{log: inner.Of(log), pieceSize: pieceSize, kick: make(chan struct{}, 1), writing: chansync.NewMutex(), snapshots: chansync.NewMutex()}
 	o.Interval, o.Logger = cmp.Or(o.Interval, time.Second), cmp.Or(o.Logger, slog.Default()).With("wal", a.log.Dir)
 	a.opts, a.keep = o, a.log.Chain.Holds.Add(o.MaxHeld)
 	a.log.Chain.Holds.Remove(a.log.Await)

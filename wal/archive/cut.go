@@ -11,7 +11,7 @@ import (
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/segment"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // This file cuts the segments of a plan into pieces, and puts them.
@@ -24,7 +24,7 @@ const (
 // cutter is the second half of a round.
 type cutter struct {
 	*Archiver
-	img  *source.Image
+	img  *inner.Image
 	at   time.Time // the log had img by then
 	buf  *buffer
 	last piece // the newest piece that was put, or plan.from
@@ -94,7 +94,7 @@ func (c *cutter) front(ctx context.Context) error {
 }
 
 // segment puts the pieces of parts[0]. resumes says that the archive has its beginning.
-func (c *cutter) segment(ctx context.Context, parts []*source.Part, resumes bool) error {
+func (c *cutter) segment(ctx context.Context, parts []*inner.Part, resumes bool) error {
 	part := parts[0]
 	if !resumes {
 		c.next.Run = run{Start: c.next.N, Base: part.First.Base, Step: part.First.Step, Prev: pinOf(part.First.Prev)}
@@ -106,7 +106,7 @@ func (c *cutter) segment(ctx context.Context, parts []*source.Part, resumes bool
 	// The segment had ended when the next one began. But the log never ended at the pin of a
 	// truncation, without the batch that came with it.
 	ended, isPoint := c.at, len(parts) == 1 || !parts[1].Truncates()
-	if at := slices.IndexFunc(parts[1:], func(p *source.Part) bool { return !p.Truncates() }); at >= 0 {
+	if at := slices.IndexFunc(parts[1:], func(p *inner.Part) bool { return !p.Truncates() }); at >= 0 {
 		if began := time.Unix(0, parts[1+at].First.Time); began.Before(ended) && !c.next.Partial {
 			ended = began
 		}
@@ -159,7 +159,7 @@ var buffers = sync.Pool{New: func() any { return new(buffer) }}
 
 // cut reads and verifies the next bytes of part, after p.End, and makes them the body of p. If there is
 // damage, it returns the groups before it, and the error only if there are none.
-func (b *buffer) cut(part *source.Part, p *piece, size int64) error {
+func (b *buffer) cut(part *inner.Part, p *piece, size int64) error {
 	// The scan gets its bytes from the body. So the body is what has verified, even if the log reuses
 	// the file meanwhile.
 	body := &recorder{file: part, off: p.End.Length, data: withRoom(b.data)}

@@ -8,23 +8,23 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/segment"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // This file decides what a round uploads, and whether this log may write the archive at all.
 
 // plan is the work of a round.
 type plan struct {
-	parts   []*source.Part // the segments to upload, oldest first
-	resumes bool           // parts[0] is the segment of the tip
-	from    piece          // the piece that the first new one follows in its history; N 0: none
-	shared  *source.Part   // the segment in which the log forks from the archive, if the log still has it
-	cause   Cause          // "": the plan continues the tip
+	parts   []*inner.Part // the segments to upload, oldest first
+	resumes bool          // parts[0] is the segment of the tip
+	from    piece         // the piece that the first new one follows in its history; N 0: none
+	shared  *inner.Part   // the segment in which the log forks from the archive, if the log still has it
+	cause   Cause         // "": the plan continues the tip
 }
 
 // plan compares img with the archive. The error is ErrDiverged if the archive has records that the log
 // lacks, and nothing says why.
-func (a *Archiver) plan(ctx context.Context, img *source.Image) (p plan, err error) {
+func (a *Archiver) plan(ctx context.Context, img *inner.Image) (p plan, err error) {
 	head, tip := a.writer.head, a.writer.tip
 	if head.Log != "" && head.Log != img.Front.Log.String() {
 		return p, fmt.Errorf("%w: the archive is of the log %s, and %s has the log %s. Restore that log, or use another archive",
@@ -84,7 +84,7 @@ func (a *Archiver) explains(p plan, n note) bool {
 
 // join goes back through the log and through the history of from, until they meet. Only the run of tip
 // may be resumed. Both may be zero.
-func (a *Archiver) join(ctx context.Context, img *source.Image, tip, from piece) (p plan, err error) {
+func (a *Archiver) join(ctx context.Context, img *inner.Image, tip, from piece) (p plan, err error) {
 	history := from.stretch()
 	for end := img.End; ; end = p.parts[len(p.parts)-1].First.Prev {
 		part, err := img.Part(end)
@@ -126,12 +126,12 @@ func (a *Archiver) join(ctx context.Context, img *source.Image, tip, from piece)
 }
 
 // beginning returns the fields of a plan whose parts share no segment with the archive.
-func beginning(img *source.Image, parts []*source.Part, tip piece) (from piece, cause Cause) {
+func beginning(img *inner.Image, parts []*inner.Part, tip piece) (from piece, cause Cause) {
 	base, follows, truncates := img.Front.First, false, false
 	if len(parts) > 0 {
 		base, follows, truncates = parts[0].First.Base, parts[0].First.Prev.ID != 0, parts[0].Truncates()
 	}
-	switch newer := slices.IndexFunc(parts, func(p *source.Part) bool { return p.Header.ID > tip.End.ID }); {
+	switch newer := slices.IndexFunc(parts, func(p *inner.Part) bool { return p.Header.ID > tip.End.ID }); {
 	case tip.N == 0:
 		return piece{}, CauseStart
 	case tip.End.ID == 0 && tip.First == base && !follows: // the log had no segment then
@@ -146,7 +146,7 @@ func beginning(img *source.Image, parts []*source.Part, tip piece) (from piece, 
 
 // reaches reports whether the log goes on from the tip in the segment that ends at end. part is that
 // segment, or nil if the log has dropped it.
-func reaches(part *source.Part, end segment.Pin, tip piece) bool {
+func reaches(part *inner.Part, end segment.Pin, tip piece) bool {
 	switch {
 	case end.ID != tip.End.ID || end.Salt != tip.End.Salt || end.Length < tip.Frames.End:
 		return false
@@ -158,7 +158,7 @@ func reaches(part *source.Part, end segment.Pin, tip piece) bool {
 
 // hasFrames reports whether part has the last group of the tip, or cannot be read. The upload then
 // reports that.
-func hasFrames(part *source.Part, tip piece) bool {
+func hasFrames(part *inner.Part, tip piece) bool {
 	sum, err := segment.ReadSum(part, tip.Frames.Off)
 	return err != nil && err != io.EOF || sum == tip.Frames.Sum
 }
@@ -179,7 +179,7 @@ func (a *Archiver) back(ctx context.Context, s stretch, id uint64) (_ stretch, e
 
 // link returns the piece that the log follows if it leaves the history of from at the end of s. That has
 // the first LSN and the snapshot for the pieces after it, and the archive has all that these need.
-func (a *Archiver) link(ctx context.Context, s stretch, from piece, img *source.Image) (piece, error) {
+func (a *Archiver) link(ctx context.Context, s stretch, from piece, img *inner.Image) (piece, error) {
 	c := a.writer.catalog
 	s, err := c.shorten(ctx, s, func(end pin) bool { return end.Length >= s.end.Length })
 	if err != nil {
@@ -200,11 +200,11 @@ func (a *Archiver) link(ctx context.Context, s stretch, from piece, img *source.
 
 // durable shortens p to the bytes that are known to be durable. It returns false if p must wait, since
 // its truncation or its fork is not.
-func (p *plan) durable(img *source.Image) (ready bool, err error) {
+func (p *plan) durable(img *inner.Image) (ready bool, err error) {
 	for proved := img.Proved; len(p.parts) > 0; {
 		part := p.parts[len(p.parts)-1]
 		if proved < part.End.Length && part.End.ID != img.End.ID {
-			_, _, sealed, err := part.ReadSeal(part.End.Length, source.MaxSize)
+			_, _, sealed, err := part.ReadSeal(part.End.Length, inner.MaxSize)
 			if sealed {
 				return true, nil
 			}

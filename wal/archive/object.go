@@ -12,7 +12,7 @@ import (
 	"github.com/tidemark/tidemark/internal/format/archivefile"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // This file has the format of the objects. The package comment says how they fit together.
@@ -161,7 +161,7 @@ var chunkForm = regexp.MustCompile(`^(` + snapshotPrefix + `\d{12}-[A-Z2-7]+-)\d
 
 // valid reports whether each walk from p leads to earlier pieces, and its offsets are in range.
 func (p piece) valid() bool {
-	inFile := func(off int64) bool { return 0 <= off && off <= source.MaxSize }
+	inFile := func(off int64) bool { return 0 <= off && off <= inner.MaxSize }
 	return p.Run.PrevPiece < p.Run.Start && p.Run.Start <= p.N && 1 <= p.Fork && p.Fork <= p.N && p.Snapshot.Earlier < p.N &&
 		inFile(p.Off) && inFile(p.End.Length) && inFile(p.Run.Step) && inFile(p.Run.Prev.Length) && p.First != 0 && p.Era <= p.N
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // This file has the round: one try of an upload. It looks at the log once, and stores what is new as
@@ -120,7 +120,7 @@ func (a *Archiver) warnOfTakeover() {
 }
 
 // reached notes that the tip is a part of img, and lets the log drop the segments before it.
-func (a *Archiver) reached(img *source.Image) {
+func (a *Archiver) reached(img *inner.Image) {
 	a.writer.joined = true
 	a.keep.Exceeded.Store(false)
 	a.progress.reached(a.writer.tip, img.Epoch)

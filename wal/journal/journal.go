@@ -16,8 +16,8 @@ import (
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/chansync"
 	"github.com/tidemark/tidemark/wal/internal/commit"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/internal/redo"
-	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
 // Dir is the name of the journal's directory in the root.
@@ -177,7 +177,7 @@ func open(root string, o Options) (j *Journal, err error) {
 	if err != nil {
 		return nil, err
 	}
-	j.line = source.Of(j.log).Line
+	j.line = inner.Of(j.log).Line
 	j.lent = owner.Lend(j.log, fmt.Errorf("journal: %w: only the Journal may change its log", wal.ErrOwned))
 	j.place, err = redo.ReadRoot(o.FS, j.root)
 	if err == nil && (j.log.Meta() != nil || j.log.LastLSN() > 0) { // otherwise the first record comes with the meta

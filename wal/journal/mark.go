@@ -12,8 +12,8 @@ import (
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/internal/redo"
-	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
 // This file ties each open log to its journal, with an empty file in the log's directory: the mark.
@@ -72,7 +72,7 @@ func (j *Journal) renewMarks() {
 		}
 	}
 	if j.log.Meta() == nil {
-		if file, err := source.Of(j.log).FS.Create(filepath.Join(j.root, Dir, redo.SelfMark)); err == nil { // or it exists, or the disk is full
+		if file, err := inner.Of(j.log).FS.Create(filepath.Join(j.root, Dir, redo.SelfMark)); err == nil { // or it exists, or the disk is full
 			_ = file.Close() // it has no data
 		}
 	}

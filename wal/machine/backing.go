@@ -10,7 +10,7 @@ import (
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/commit"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/streams"
 )
 
@@ -69,7 +69,7 @@ func openBacking(name string, o Options) (backing, error) {
 		if err != nil {
 			return nil, err
 		}
-		return &ownLog{log, source.Of(log)}, nil
+		return &ownLog{log, inner.Of(log)}, nil
 	case o.Log.MustExist:
 		st, err := o.Set.Stream(name)
 		return stream{st, o.Set}, err
@@ -85,7 +85,7 @@ func openBacking(name string, o Options) (backing, error) {
 // ownLog is a log that has one machine.
 type ownLog struct {
 	*wal.Log
-	inside *source.Log
+	inside *inner.Log
 }
 
 var logBatches = sync.Pool{New: func() any { return new(wal.Batch) }}

@@ -11,7 +11,7 @@ import (
 	"github.com/tidemark/tidemark/internal/format/machinefmt"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/streams"
 )
 
@@ -139,7 +139,7 @@ func (b *backup) run() error {
 
 // checkNew refuses to pair new copies of stores with an earlier copy of the log. A crash would leave neither backup.
 func (b *backup) checkNew() error {
-	fsys := source.Of(b.machine.log.files()).FS
+	fsys := inner.Of(b.machine.log.files()).FS
 	dir, err := fsys.Abs(b.dir)
 	if err != nil {
 		return err

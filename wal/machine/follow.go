@@ -11,7 +11,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/format/machinefmt"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // This file lets a read-only machine follow its writer.
@@ -189,7 +189,7 @@ func (m *Machine[S, R]) catchUp(ctx context.Context) error {
 	if err := m.Err(); err != nil {
 		return err
 	}
-	if err := source.Of(m.log.files()).Viewer.LookPatiently(); err != nil {
+	if err := inner.Of(m.log.files()).Viewer.LookPatiently(); err != nil {
 		return err
 	}
 	_, target := m.log.Bounds()

@@ -9,8 +9,8 @@ import (
 
 	"github.com/tidemark/tidemark/internal/spin"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/internal/savewatch"
-	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
 // Machine is an open state machine with the state S, whose changes have the result R. Its methods are safe
@@ -134,7 +134,7 @@ func (m *core) shutDown() error {
 		m.unfollow()
 	}
 	if m.opts.Set == nil { // the last save may outlast the time for which a closed archiver keeps segments
-		source.Of(m.log.files()).Chain.Holds.Freeze()
+		inner.Of(m.log.files()).Chain.Holds.Freeze()
 	}
 	m.mu.Lock()
 	m.mu.closed = true

@@ -8,14 +8,14 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/internal/reserve"
-	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
 // saveRoom is the reserve of a log, measured in bytes of snapshots.
 type saveRoom struct {
 	*reserve.File
-	log      *source.Log
+	log      *inner.Log
 	keepFree int64
 	swell    float64 // bytes that a snapshot takes on the disk, for each of its own
 }
@@ -27,7 +27,7 @@ const (
 )
 
 func newSaveRoom(log *wal.Log, o *Options) *saveRoom {
-	inside := source.Of(log)
+	inside := inner.Of(log)
 	return &saveRoom{File: reserve.New(inside, o.Log.KeepFree), log: inside, keepFree: o.Log.KeepFree, swell: swellOf(o)}
 }
 

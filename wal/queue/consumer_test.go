@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/queue"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -198,7 +198,7 @@ func TestAStuckItemMakesNeitherTheMemoryNorOpenGrow(t *testing.T) {
 		}
 		require.NoError(t, r.Sync())
 		require.Less(t, len(r.Log().Meta()), 40)
-		require.LessOrEqual(t, source.Of(r.Log()).Chain.Indexes.Bytes(), int64(2000))
+		require.LessOrEqual(t, inner.Of(r.Log()).Chain.Indexes.Bytes(), int64(2000))
 		r.disk = r.disk.Kill()
 		r.Close()
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/format/queuefmt"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // ID names an item. It is the LSN of its record, so each item has the ID of the one before it plus one.
@@ -23,10 +23,10 @@ type Item struct {
 // items reads the items of a log. Its methods return wal.ErrTruncated if the log drops an item meanwhile.
 type items struct {
 	log    *wal.Log
-	inside *source.Log
+	inside *inner.Log
 }
 
-func itemsOf(log *wal.Log) items { return items{log, source.Of(log)} }
+func itemsOf(log *wal.Log) items { return items{log, inner.Of(log)} }
 
 func (s items) read(id ID) (Item, error) {
 	record, err := s.log.Read(id, nil)

@@ -13,14 +13,14 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // ledgerFile is the file LEDGER. Writes alternate between its two slots, so a torn write leaves the ledger before it.
 //
 // The queue never writes into a bad sector of the file: the write may fail, and the next Open may not read it.
 type ledgerFile struct {
-	log      *source.Log
+	log      *inner.Log
 	inForce  int  // the slot with the last ledger that was written, or queuefmt.NoSlot
 	prepared bool // the file has its full size, and is durable
 

@@ -10,7 +10,7 @@ import (
 	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/chansync"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // cleaner is the goroutine that writes recaps and indexes, and reclaims space. Its work consists of
@@ -203,7 +203,7 @@ func (s *Set) work(ctx context.Context) error {
 // one, and refuses it if a record there is damaged.
 func (s *Set) finish(ctx context.Context) error {
 	s.settle(s.newest())
-	hasNewKey := s.codec.IsStale(source.Of(s.log).Chain.Meta.Load())
+	hasNewKey := s.codec.IsStale(inner.Of(s.log).Chain.Meta.Load())
 	if hasNewKey && s.log.LastLSN() == s.log.Recovery().Last { // Open and Close alone must not make a new key needed
 		return nil
 	}

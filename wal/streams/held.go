@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // This file resumes the reclaiming that a hold or an archive has stopped. The log does not say when these
@@ -31,7 +31,7 @@ type held struct {
 
 // holder names the archive or the hold that keeps the oldest segment, or returns "".
 func (s *Set) holder() string {
-	if source.Of(s.log).KeepsOldest() {
+	if inner.Of(s.log).KeepsOldest() {
 		return "an archive that lacks them"
 	}
 	for _, h := range s.log.Holds() {
@@ -47,7 +47,7 @@ func (s *Set) noteHeld() {
 	h := &s.cleaner.held
 	h.freeSince = time.Time{}
 	first := s.log.FirstLSN()
-	switch gain := source.Of(s.log).GainAt(first); {
+	switch gain := inner.Of(s.log).GainAt(first); {
 	case first >= h.cut && !gain.Kept && !gain.Released:
 		h.lookEvery = 0
 	case s.log.Stats().NoSpace > 0: // since Open

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // This file handles ops that the log has accepted and could not write, as on a full disk. The log
@@ -38,7 +38,7 @@ func (q *queue) refusal(st *Stream) error {
 // hasLostOps reports whether the queue may have ops that the log will never write. It does not wait.
 // Requires order.
 func (s *Set) hasLostOps() bool {
-	line := source.Of(s.log).Line
+	line := inner.Of(s.log).Line
 	return line.NextLSN() < s.order.next || line.Failure() != nil
 }
 

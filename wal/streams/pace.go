@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // pace tells the cleaner when the next sync of a caller is due. Under a heavy load the cleaner leaves its steps
@@ -49,7 +49,7 @@ func (s *Set) leaveSync(p Pending) {
 	}
 	timeout := time.After(patience)
 	for {
-		news := source.Of(s.log).Chain.News.Arm()
+		news := inner.Of(s.log).Chain.News.Arm()
 		if s.log.LastLSN() >= p.log.Last {
 			return
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // This file drops the oldest segments. Three things must be durable before the log drops a position:
@@ -70,7 +70,7 @@ func (s *Set) onDemand(ctx context.Context, work func(context.Context) error) er
 	if s.readOnly {
 		return wal.ErrReadOnly
 	}
-	source.Of(s.log).Chain.Holds.RemoveLapsing()
+	inner.Of(s.log).Chain.Holds.RemoveLapsing()
 	s.cleaner.used.Store(true)
 	s.cleaner.pace.forget() // this caller may be the only one
 	ctx, cancel := context.WithCancel(ctx)
@@ -109,7 +109,7 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 	k.noteRefusals(refused)
 	full := refused != k.refused || errors.Is(s.log.Err(), wal.ErrNoSpace)
 	if full {
-		source.Of(s.log).Chain.Holds.RemoveLapsing()
+		inner.Of(s.log).Chain.Holds.RemoveLapsing()
 	}
 	released := s.isReleased()
 	if released {
@@ -157,7 +157,7 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 // takes, so that space is there again for the next truncation.
 func (s *Set) relieve(ctx context.Context) error {
 	for rotated, end := false, s.log.LastLSN(); s.log.FirstLSN() <= end; {
-		if source.Of(s.log).GainAt(s.log.FirstLSN()).Released {
+		if inner.Of(s.log).GainAt(s.log.FirstLSN()).Released {
 			if err := s.log.Reclaim(ctx); err != nil && !errors.Is(err, wal.ErrNoSpace) { // it has freed what it could
 				return err
 			}

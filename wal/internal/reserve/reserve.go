@@ -13,13 +13,13 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/commit"
-	"github.com/tidemark/tidemark/wal/internal/source"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // File is a file without data in the log's directory. Unlike the space of KeepFree, no other program can take its space.
 // It is for one goroutine at a time, except for Size.
 type File struct {
-	log      *source.Log
+	log      *inner.Log
 	path     string
 	keepFree int64
 
@@ -35,7 +35,7 @@ const (
 )
 
 // New returns the reserve of a log with that option KeepFree. It changes nothing.
-func New(log *source.Log, keepFree int64) *File {
+func New(log *inner.Log, keepFree int64) *File {
 	r := &File{log: log, path: filepath.Join(log.Dir, segment.ReserveName), keepFree: keepFree}
 	if f, err := r.log.FS.Open(r.path, vfs.ReadOnly); err == nil {
 		defer f.Close()     // it has no data

@@ -9,8 +9,8 @@ import (
 
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/internal/reserve"
-	"github.com/tidemark/tidemark/wal/internal/source"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -68,7 +68,7 @@ func (f btrfsFile) Truncate(size int64) error {
 type site struct {
 	*btrfs
 	disk *waltest.Disk
-	log  source.Log
+	log  inner.Log
 }
 
 func newSite(t *testing.T) *site {
@@ -76,7 +76,7 @@ func newSite(t *testing.T) *site {
 	l, err := wal.Open("db", &wal.Options{FS: disk.FS()})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, l.Close()) })
-	s := &site{disk: disk, log: *source.Of(l)}
+	s := &site{disk: disk, log: *inner.Of(l)}
 	s.btrfs = &btrfs{FS: s.log.FS}
 	s.log.FS = s.btrfs
 	disk.SetLimit(64 << 20)

@@ -1,4 +1,4 @@
-package source
+package inner
 
 import "github.com/tidemark/tidemark/segment"
 

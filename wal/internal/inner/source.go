@@ -1,6 +1,6 @@
-// Package source shows an open log to package archive: as segments with their bytes, where the public
+// Package inner shows an open log to package archive: as segments with their bytes, where the public
 // methods show records. The packages streams, journal and machine use it too.
-package source
+package inner
 
 import (
 	"context"
