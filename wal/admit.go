@@ -16,9 +16,10 @@ import (
 )
 
 // This file refuses an Open that would lose records: above all, those of a log that has an owner in package kind.
+// Its tests need such logs, so they are with the owners, and in cmd/walctl.
 
-// door decides whether one call of Open may write to a log.
-type door struct {
+// admission decides whether one call of Open may write to a log.
+type admission struct {
 	dir             string
 	fs              FS
 	owns            owner.Kinds // the caller may write to such logs
@@ -27,25 +28,25 @@ type door struct {
 	asked           bool // askJournals has run
 }
 
-func newDoor(dir string, o Options, lock vfs.LockedDir) *door {
-	return &door{dir: dir, fs: o.FS, owns: owner.Granted(&o.ownerPass), refusesRestored: o.RefuseRestored,
+func newAdmission(dir string, o Options, lock vfs.LockedDir) *admission {
+	return &admission{dir: dir, fs: o.FS, owns: owner.Granted(&o.grants), refusesRestored: o.RefuseRestored,
 		journaled: vfs.KnowsJournals(o.FS) || vfs.KnowsJournals(lock)}
 }
 
 // admit returns an error if a write to the log that plan describes could lose records.
-func (d *door) admit(plan *recovery.Plan) error {
+func (a *admission) admit(plan *recovery.Plan) error {
 	has := kind.OfPlan(plan)
-	wants := kind.OfGrant(d.owns)
+	wants := kind.OfGrant(a.owns)
 	switch {
-	case d.refusesRestored && isRestored(plan):
+	case a.refusesRestored && isRestored(plan):
 		return fmt.Errorf("%w, or repaired with a loss: a raft node in %s would have lost votes and entries, and must join its group again as a new node. "+
-			"If no other node is left, set the adapter's option AcceptRestored", ErrRestored, d.dir)
-	case !has.Admits(d.owns):
-		return fmt.Errorf("%w: %s has %s: %s, or set Options.ReadOnly", ErrOwned, d.dir, has.Name, has.HowToOpen)
-	case wants.OnDamage == kind.Passes && has != wants && !d.mayBecome(wants, plan): // that caller would give up another's records
-		return fmt.Errorf("%w: the log in %s is no %s: choose another directory", ErrOwned, d.dir, wants.ID)
+			"If no other node is left, set the adapter's option AcceptRestored", ErrRestored, a.dir)
+	case !has.Admits(a.owns):
+		return fmt.Errorf("%w: %s has %s: %s, or set Options.ReadOnly", ErrOwned, a.dir, has.Name, has.HowToOpen)
+	case wants.OnDamage == kind.Passes && has != wants && !a.mayBecome(wants, plan): // that caller would give up another's records
+		return fmt.Errorf("%w: the log in %s is no %s: choose another directory", ErrOwned, a.dir, wants.ID)
 	}
-	return d.askJournals(plan)
+	return a.askJournals(plan)
 }
 
 // isRestored reports whether the log is in an earlier state than it once was, and no program has accepted that.
@@ -55,48 +56,48 @@ func isRestored(plan *recovery.Plan) bool {
 }
 
 // mayBecome reports whether a log without a meta of kind k is empty, or has lost all such metas.
-func (d *door) mayBecome(k *kind.Kind, plan *recovery.Plan) bool {
+func (a *admission) mayBecome(k *kind.Kind, plan *recovery.Plan) bool {
 	if len(plan.Meta) == 0 && (plan.Next <= plan.Front.First || len(plan.Chain) == 0) {
 		return true
 	}
 	if plan.Meta != nil || !plan.Report.MetaUnknown {
 		return false
 	}
-	names, _ := d.fs.List(d.dir) // if in doubt, it is another log
+	names, _ := a.fs.List(a.dir) // if in doubt, it is another log
 	return kind.OfFiles(names) == k
 }
 
 // askJournals returns an error if the owner of a journal has the log open, or if the log is not whole
 // without a journal. plan is nil for a log that looks damaged.
-func (d *door) askJournals(plan *recovery.Plan) error {
-	if d.journaled || d.asked {
+func (a *admission) askJournals(plan *recovery.Plan) error {
+	if a.journaled || a.asked {
 		return nil
 	}
-	d.asked = true
+	a.asked = true
 	if plan != nil && !plan.Exists && plan.Last == nil {
-		return d.mayCreate()
+		return a.mayCreate()
 	}
-	if !redo.MayNeedJournal(d.fs, d.dir, plan) {
+	if !redo.MayNeedJournal(a.fs, a.dir, plan) {
 		return nil
 	}
-	root, err := redo.MarkedRoot(d.fs, d.dir)
+	root, err := redo.MarkedRoot(a.fs, a.dir)
 	if err != nil {
 		return err
 	}
 	if root != "" { // most logs of a journal hold no lock of their own
-		lock, err := lockDir(d.fs, filepath.Join(root, redo.Dir))
+		lock, err := lockDir(a.fs, filepath.Join(root, redo.Dir))
 		if err != nil {
-			return fmt.Errorf("%s belongs to a journal, and needs its Journal.FS as Options.FS: %w", d.dir, err)
+			return fmt.Errorf("%s belongs to a journal, and needs its Journal.FS as Options.FS: %w", a.dir, err)
 		}
 		defer lock.Close() // it has no data
 	}
-	return redo.CheckWhole(d.fs, d.dir, redo.Roots(d.fs, d.dir), openJournal)
+	return redo.CheckWhole(a.fs, a.dir, redo.Roots(a.fs, a.dir), openJournal)
 }
 
 // mayCreate refuses a new log in the place of one that a journal waits for.
-func (d *door) mayCreate() error {
-	for _, root := range redo.Roots(d.fs, d.dir) {
-		err := redo.CheckWhole(d.fs, d.dir, []string{root}, openJournal)
+func (a *admission) mayCreate() error {
+	for _, root := range redo.Roots(a.fs, a.dir) {
+		err := redo.CheckWhole(a.fs, a.dir, []string{root}, openJournal)
 		switch {
 		case errors.Is(err, ErrCorrupt): // a rescue may need new logs beside it
 		case errors.Is(err, fs.ErrPermission): // it belongs to another user
@@ -109,12 +110,12 @@ func (d *door) mayCreate() error {
 }
 
 // removeStaleMarks removes the marks that a crash has left in a log that admit has accepted. If that fails, the next Open does.
-func (d *door) removeStaleMarks(plan *recovery.Plan) {
-	if plan.JournalMark != "" && plan.JournalMark != redo.SelfMark && !d.journaled {
-		_ = d.fs.Remove(filepath.Join(d.dir, plan.JournalMark))
+func (a *admission) removeStaleMarks(plan *recovery.Plan) {
+	if plan.JournalMark != "" && plan.JournalMark != redo.SelfMark && !a.journaled {
+		_ = a.fs.Remove(filepath.Join(a.dir, plan.JournalMark))
 	}
-	if d.owns&owner.Tool == 0 && slices.Contains(plan.Report.Strays, restoremark.GivingUp) {
-		_ = d.fs.Remove(filepath.Join(d.dir, restoremark.GivingUp))
+	if a.owns&owner.Tool == 0 && slices.Contains(plan.Report.Strays, restoremark.GivingUp) {
+		_ = a.fs.Remove(filepath.Join(a.dir, restoremark.GivingUp))
 	}
 }
 

@@ -42,7 +42,6 @@ type manner uint8
 const (
 	waiting manner = iota
 	async
-	aside // waiting, for a caller that appends only now and then
 )
 
 // put encodes e, and puts it into the queue. Only an async append heeds ctx.
@@ -54,47 +53,10 @@ func (l *Log) put(ctx context.Context, e commit.Entry, by manner) (commit.Place,
 		encoded = intake.Encode(l.codec, e, drafts)
 		e = commit.Entry{Batch: &encoded, First: e.First}
 	}
-	switch by {
-	case async:
+	if by == async {
 		return l.line.AppendAsync(ctx, e)
-	case aside:
-		return l.line.AppendAside(e)
 	}
 	return l.line.Append(e)
-}
-
-// setMetaAside is inner.Log.SetMetaAside.
-func (l *Log) setMetaAside(meta []byte) error {
-	var b Batch
-	b.SetMeta(meta)
-	if err := l.mayAppendBatch(&b); err != nil {
-		return err
-	}
-	_, err := l.put(context.Background(), commit.Entry{Batch: &b.batch.Batch}, aside)
-	return err
-}
-
-// begin is inner.Log.Begin.
-func (l *Log) begin(ctx context.Context, data []byte) (commit.Begun, error) {
-	return l.beginEntry(ctx, &commit.Entry{Data: data})
-}
-
-// beginPrefixed is inner.Log.BeginPrefixed.
-func (l *Log) beginPrefixed(ctx context.Context, prefix [8]byte, data []byte) (commit.Begun, error) {
-	return l.beginEntry(ctx, &commit.Entry{Parts: [][]byte{prefix[:], data}})
-}
-
-func (l *Log) beginEntry(ctx context.Context, e *commit.Entry) (commit.Begun, error) {
-	if err := l.mayAppend(e.Len()); err != nil {
-		return commit.Begun{}, err
-	}
-	if l.codec == nil {
-		return l.line.Begin(ctx, *e)
-	}
-	drafts := codec.Borrow()
-	defer drafts.Return()
-	encoded := intake.Encode(l.codec, *e, drafts)
-	return l.line.Begin(ctx, commit.Entry{Batch: &encoded})
 }
 
 func firstOf(p commit.Place, err error) (LSN, error) {
@@ -120,8 +82,8 @@ func (l *Log) AppendAsync(data []byte) (Pending, error) {
 }
 
 func (l *Log) mayAppend(size int) error {
-	if l.refusal != nil {
-		return l.refusal
+	if err := l.refusal(); err != nil {
+		return err
 	}
 	return l.limits.Record(size)
 }
@@ -204,8 +166,8 @@ func (l *Log) mayAppendBatch(b *Batch) error {
 	if l.line == nil {
 		return ErrReadOnly
 	}
-	if l.refusal != nil && b.changesLog() {
-		return l.refusal
+	if err := l.refusal(); err != nil && b.changesLog() {
+		return err
 	}
 	if l.chain.PassDamage && (b.batch.TruncateBack || b.batch.Restarts) {
 		return errPassesDamage

@@ -14,7 +14,6 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/commit"
 	"github.com/tidemark/tidemark/wal/internal/holdsfile"
-	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/internal/intake"
 	"github.com/tidemark/tidemark/wal/internal/redo"
 	"github.com/tidemark/tidemark/wal/internal/tail"
@@ -34,19 +33,20 @@ type Record struct {
 	More bool   // the next record belongs to the same batch
 }
 
-// These let other packages of this module reach what has no public name.
+// Under these names the public types embed what only this module may use: see package owner.
 type (
-	tap       = inner.Tap
-	lender    = owner.Lender[*Log]
-	attendant = owner.Attendant
-	ownerPass = owner.Pass
+	handle = owner.Handle
+	grants = owner.Grants
 )
 
 // Log is an open log. Its methods are safe for concurrent use.
 type Log struct {
 	*openLog
-	refusal error // of appends and truncations through this handle; nil: it takes them
+	handle
 }
+
+// refusal returns why this handle takes no appends and truncations, or nil.
+func (l *Log) refusal() error { return owner.Refusal(&l.handle) }
 
 // openLog is the state that all handles of a log share.
 type openLog struct {
@@ -71,10 +71,6 @@ type openLog struct {
 
 	viewer   *viewer.Viewer // nil unless the log is read-only
 	journals *redo.Journals // nil unless it also reads the bytes that only a journal has
-
-	tap       // for package archive
-	lender    // for the owners in package kind
-	attendant // for the server
 
 	copying  copying
 	hooks    *hookRunner

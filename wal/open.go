@@ -150,11 +150,11 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	if err := lock.MayCreate(dir); err != nil { // fail now rather than at the first rotation
 		return nil, fmt.Errorf("wal: %w", err)
 	}
-	door := newDoor(dir, o, lock)
+	admission := newAdmission(dir, o, lock)
 	disk := vfs.Watch(lock, dir)
 	lock = disk
 	o.FS = lock
-	plan, meta, err := settle(dir, o, lock, door)
+	plan, meta, err := settle(dir, o, lock, admission)
 	if err != nil {
 		return nil, fmt.Errorf("wal: %w", err)
 	}
@@ -191,6 +191,8 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	l.line = commit.New(commit.Config{Relaxed: relaxed, SyncAfter: syncAfter(o), Logger: l.logger, Path: dir, NoGather: o.gatherOff,
 		Events: commit.Events{NoSpace: l.hooks.noSpace, Failed: l.hooks.failed, Turn: l.stats.add}}, l.chain, l.tail)
 	l.holds = holdsfile.New(lock, dir, l.chain, l.line, o.background)
+	l.handle = owner.NewHandle(inner.New(inner.Parts{FS: l.fs, Dir: dir, Codec: l.codec, Chain: l.chain,
+		Line: l.line, Limits: l.limits, Holds: l.holds, Owned: admission.owns != 0}), nil)
 	if err := l.cover(o.CoveredLSN); err != nil {
 		_, _ = l.line.Close(), l.tail.Close() // err is the cause
 		return nil, err
@@ -207,23 +209,23 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	return l, nil
 }
 
-// settle recovers the log, or creates it. It changes nothing if door or the codec refuses the log.
-func settle(dir string, o Options, lock vfs.LockedDir, door *door) (plan *recovery.Plan, meta *codec.Meta, err error) {
+// settle recovers the log, or creates it. It changes nothing if admission or the codec refuses the log.
+func settle(dir string, o Options, lock vfs.LockedDir, admission *admission) (plan *recovery.Plan, meta *codec.Meta, err error) {
 	admit := func(p *recovery.Plan) (err error) {
-		if err := door.admit(p); err != nil {
+		if err := admission.admit(p); err != nil {
 			return err
 		}
 		meta, err = o.codec().Admit(p)
 		givesUp := o.Recovery == PointInTime && len(p.Report.Corruptions) > 0
 		if err == nil && meta == nil && (p.Report.MetaUnknown || givesUp) {
-			meta = blankMeta(kind.OfGrant(door.owns), o.codec(), p.Front.First)
+			meta = blankMeta(kind.OfGrant(admission.owns), o.codec(), p.Front.First)
 		}
 		return err
 	}
 	plan, err = recovery.SettleIf(recovery.Config{FS: lock, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN,
 		KeepLSNs: !o.ReuseLSNs, CoveredLSN: o.CoveredLSN, PassDamage: o.PassDamage}, admit)
 	if errors.Is(err, ErrCorrupt) { // a journal may have the bytes that are missing
-		err = cmp.Or(door.askJournals(nil), err)
+		err = cmp.Or(admission.askJournals(nil), err)
 	}
 	if err == nil {
 		err = admit(plan) // it may be of a second examination
@@ -235,13 +237,13 @@ func settle(dir string, o Options, lock vfs.LockedDir, door *door) (plan *recove
 		err = makeFront(dir, o, lock, plan)
 	}
 	if err == nil {
-		door.removeStaleMarks(plan)
+		admission.removeStaleMarks(plan)
 	}
 	return plan, meta, err
 }
 
 // blankMeta returns the meta for a log that has lost all its metas, or nil. The segment that ends the damaged one begins
-// with it. Otherwise a crash before the owner's first meta would leave a log that the door takes for another's.
+// with it. Otherwise a crash before the owner's first meta would leave a log that Open takes for another's.
 func blankMeta(k *kind.Kind, c *codec.Codec, first LSN) *codec.Meta {
 	switch {
 	case k.BlankMeta == nil:
@@ -309,21 +311,8 @@ func newLog(dir string, o Options) *Log {
 		hooks: newHookRunner(o.Hooks), stats: new(statistics), chain: chain.New(o.FS, dir), copying: newCopying(), closed: make(chan struct{})}
 	l.chain.PassDamage = o.PassDamage
 	l.chain.Indexes.Most = cmp.Or(o.IndexMemory, l.chain.Indexes.Most)
-	var await *chain.SegmentHold
 	if o.AwaitArchive {
-		await = l.chain.Holds.Add(0)
-	}
-	owned := !o.ReadOnly && owner.Granted(&o.ownerPass) != 0
-	l.lender = func(refusal error) *Log { return &Log{l.openLog, cmp.Or(l.refusal, refusal)} }
-	l.attendant = func() { l.line.Attend() }
-	l.tap = func() *inner.Log {
-		return &inner.Log{FS: l.fs, Dir: dir, Codec: l.codec, Chain: l.chain, Line: l.line, Viewer: l.viewer, Await: await, Owned: owned,
-			Swept: func() {
-				if l.holds != nil {
-					l.holds.Released()
-				}
-			},
-			Begin: l.begin, BeginPrefixed: l.beginPrefixed, SetMetaAside: l.setMetaAside}
+		l.chain.Holds.Await()
 	}
 	l.logger = slog.New(slog.DiscardHandler)
 	if o.Logger != nil {

@@ -287,7 +287,7 @@ type Options struct {
 	// that it reuses its files.
 	Direct bool
 
-	ownerPass // for the owners in package kind
+	grants // for the owners in package kind
 
 	// For tests.
 	gatherOff    bool           // committers do not wait for one another
@@ -388,7 +388,7 @@ func (c *Options) checkSizes() error {
 
 // check is checkSizes for the other options.
 func (c *Options) check() error {
-	caller := kind.OfGrant(owner.Granted(&c.ownerPass))
+	caller := kind.OfGrant(owner.Granted(&c.grants))
 	switch {
 	case c.CoveredLSN >= MaxFirstLSN:
 		return fmt.Errorf("wal: Options.CoveredLSN is %d, want at most %d", c.CoveredLSN, LSN(MaxFirstLSN-1))
@@ -410,7 +410,7 @@ func (c *Options) check() error {
 		return fmt.Errorf("wal: Options.Recovery is %d, want Strict, Paranoid or PointInTime", c.Recovery)
 	case c.PassDamage && c.Recovery != Strict:
 		return fmt.Errorf("wal: Options.Recovery is %d, want Strict with Options.PassDamage", c.Recovery)
-	case c.PassDamage && caller != kind.Plain && caller.OnDamage != kind.Passes && owner.Granted(&c.ownerPass)&owner.Tool == 0:
+	case c.PassDamage && caller != kind.Plain && caller.OnDamage != kind.Passes && owner.Granted(&c.grants)&owner.Tool == 0:
 		return fmt.Errorf("wal: Options.PassDamage is set, but %s needs all its records", caller.Name)
 	}
 	return nil

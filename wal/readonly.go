@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/internal/redo"
 	"github.com/tidemark/tidemark/wal/internal/viewer"
 )
@@ -29,9 +31,9 @@ func openReadOnly(dir string, o Options) (*Log, error) {
 // newViewed returns a read-only log with the records in the files of dir.
 func newViewed(dir string, o Options) (l *Log, plan *recovery.Plan, err error) {
 	l = newLog(dir, o)
-	l.refusal = ErrReadOnly
 	cfg := recovery.Config{FS: o.FS, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN, PassDamage: o.PassDamage, Partial: true}
 	l.viewer, plan, err = viewer.New(cfg, l.chain, l.codec, l.logger)
+	l.handle = owner.NewHandle(inner.New(inner.Parts{FS: l.fs, Dir: dir, Codec: l.codec, Chain: l.chain, Viewer: l.viewer}), ErrReadOnly)
 	return l, plan, err
 }
 

@@ -42,8 +42,8 @@ import (
 //   - [CorruptError]: the segment of record first is damaged.
 //   - [ErrFailed], [ErrClosed], [ErrReadOnly].
 func (l *Log) TruncateFront(first LSN) error {
-	if l.refusal != nil {
-		return l.refusal
+	if err := l.refusal(); err != nil {
+		return err
 	}
 	err := l.line.TruncateFront(first)
 	if err == nil {
@@ -66,8 +66,8 @@ func (l *Log) TruncateFront(first LSN) error {
 // which it may take from Options.KeepFree. Without that space Reclaim frees the rest, and returns [ErrNoSpace]. The other
 // errors are those of [Log.Append]. No error loses a record.
 func (l *Log) Reclaim(ctx context.Context) error {
-	if l.refusal != nil {
-		return l.refusal
+	if err := l.refusal(); err != nil {
+		return err
 	}
 	if err := ctx.Err(); err != nil {
 		return err
@@ -91,8 +91,8 @@ var errPassesDamage = fmt.Errorf("wal: with Options.PassDamage only TruncateFron
 // TruncateBack needs record last, the start of the group that it was written in, and the start of its segment. If a
 // bad sector hides one of these, the error is both ErrNotReady and an [UnreadableError].
 func (l *Log) TruncateBack(last LSN) error {
-	if l.refusal != nil {
-		return l.refusal
+	if err := l.refusal(); err != nil {
+		return err
 	}
 	if l.chain.PassDamage {
 		return errPassesDamage
@@ -107,8 +107,8 @@ func (l *Log) Reset(next LSN) error {
 	if next == 0 || next > MaxFirstLSN {
 		return fmt.Errorf("wal: Reset to LSN %d, want 1 to %d", next, LSN(MaxFirstLSN))
 	}
-	if l.refusal != nil {
-		return l.refusal
+	if err := l.refusal(); err != nil {
+		return err
 	}
 	if l.chain.PassDamage {
 		return errPassesDamage

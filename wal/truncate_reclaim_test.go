@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
@@ -243,7 +244,7 @@ func TestReclaimRefuses(t *testing.T) {
 	cancel()
 	require.ErrorIs(t, l.Reclaim(ended), context.Canceled)
 	require.ErrorIs(t, l.view().Reclaim(t.Context()), ErrReadOnly)
-	require.ErrorIs(t, l.lender(ErrOwned).Reclaim(t.Context()), ErrOwned)
+	require.ErrorIs(t, owner.Lend(l.Log, ErrOwned).Reclaim(t.Context()), ErrOwned)
 	require.Len(t, l.Segments(), 1)
 	l.close()
 	require.ErrorIs(t, l.Reclaim(t.Context()), ErrClosed)

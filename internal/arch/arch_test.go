@@ -91,27 +91,27 @@ var diagram = []row{
 	{"internal/testkit/sampledisk", "wal/waltest internal/testkit/scale"}, // for tests
 	{"internal/testkit/thindisk", "internal/testkit/need"},                // for tests
 	{"internal/testkit/storetest", "wal/archive"},                         // for tests
-	{"wal/archive", "wal wal/internal/chain wal/internal/chansync wal/internal/inner wal/streams internal/format/archivefile " +
+	{"wal/archive", "wal wal/internal/chansync wal/internal/inner wal/streams internal/format/archivefile " +
 		"internal/format/codec internal/format/kind internal/format/machinefmt internal/format/restoremark " +
 		"internal/format/streamop recovery segment internal/vfs"},
-	{"wal/queue", "wal wal/internal/chansync wal/internal/commit wal/internal/reserve wal/internal/inner " +
-		"internal/format/queuefmt segment internal/owner internal/spin internal/vfs"},
-	{"wal/machine", "wal wal/internal/chansync wal/internal/commit wal/internal/reserve wal/internal/savewatch " +
-		"wal/internal/inner wal/streams internal/format/machinefmt segment internal/owner internal/spin " +
-		"internal/vfs"},
-	{"wal/journal", "wal wal/internal/chansync wal/internal/commit wal/internal/redo wal/internal/inner internal/format/kind " +
+	{"wal/queue", "wal wal/internal/chansync wal/internal/inner wal/internal/reserve internal/format/queuefmt segment " +
+		"internal/owner internal/spin internal/vfs"},
+	{"wal/machine", "wal wal/internal/chansync wal/internal/inner wal/internal/reserve wal/internal/savewatch wal/streams " +
+		"internal/format/machinefmt segment internal/owner internal/spin internal/vfs"},
+	{"wal/journal", "wal wal/internal/chansync wal/internal/inner wal/internal/redo internal/format/kind " +
 		"internal/format/restoremark recovery segment internal/human internal/owner internal/vfs"},
 	{"wal/streams", "wal wal/internal/chansync wal/internal/inner internal/format/codec internal/format/machinefmt " +
 		"internal/format/streamop segment internal/owner internal/spin"},
 	{"wal/waltest", "wal wal/files wal/internal/chansync wal/internal/savewatch internal/vfs internal/vfs/memfs"},
+	{"wal/internal/reserve", "wal wal/internal/inner segment internal/vfs"},
 	{"wal/internal/savewatch", "wal internal/vfs"},
 	{"wal/files", "internal/vfs"},
-	{"wal", "wal/internal/backup wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/intake " +
-		"wal/internal/redo wal/internal/inner wal/internal/supply wal/internal/tail wal/internal/viewer " +
+	{"wal", "wal/internal/backup wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/inner " +
+		"wal/internal/intake wal/internal/redo wal/internal/supply wal/internal/tail wal/internal/viewer " +
 		"internal/format/codec internal/format/kind internal/format/restoremark recovery segment internal/owner " +
 		"internal/vfs internal/vfs/memfs"},
-	{"wal/internal/reserve", "wal/internal/inner wal/internal/commit segment internal/vfs"},
-	{"wal/internal/inner", "wal/internal/viewer wal/internal/commit wal/internal/chain internal/format/codec recovery segment internal/vfs"},
+	{"wal/internal/inner", "wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/intake wal/internal/viewer " +
+		"internal/format/codec recovery segment internal/owner internal/vfs"},
 	{"wal/internal/intake", "wal/internal/commit internal/format/codec segment"},
 	{"wal/internal/holdsfile", "wal/internal/chain wal/internal/commit segment internal/vfs"},
 	{"wal/internal/redo", "wal/internal/chain internal/format/codec recovery segment internal/vfs internal/format/kind"},

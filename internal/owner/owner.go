@@ -1,5 +1,10 @@
-// Package owner lets packages of this module write to the log of a set of streams, a journal, a machine or a queue.
-// wal.Open refuses that to all others, since one foreign record ruins such a log.
+// Package owner is what the packages of this module can do with a wal.Log, and users cannot. The owner of a log is the
+// package that writes it: streams, journal, machine or queue. There are two mechanisms:
+//
+//   - A grant lets the owner open its log. wal.Open refuses that to all others, since one foreign record ruins such a log.
+//   - A [Handle] leads from an open log to its inner.Log, and says whether the caller may write.
+//
+// Each is a struct that a public type embeds under a private name. So it has no part in the API.
 package owner
 
 // Kinds is a set of the kinds of log that have an owner.
@@ -16,24 +21,16 @@ const (
 	Tool
 )
 
-// Pass is embedded in wal.Options. So the option exists, and no user can set it.
-type Pass struct{ granted Kinds }
+// Grants is embedded in wal.Options and in streams.Batch.
+type Grants struct{ kinds Kinds }
 
-func (p *Pass) pass() *Pass { return p }
+func (g *Grants) granted() *Kinds { return &g.kinds }
 
-// Options is *wal.Options.
-type Options interface{ pass() *Pass }
+// Options is *wal.Options or *streams.Batch.
+type Options interface{ granted() *Kinds }
 
-// Grant lets wal.Open with these options write to those kinds of log.
-func Grant(o Options, kinds Kinds) { o.pass().granted = kinds }
+// Grant lets a call with o write to those kinds of log.
+func Grant(o Options, kinds Kinds) { *o.granted() = kinds }
 
 // Granted returns the kinds that Grant has set for o.
-func Granted(o Options) Kinds { return o.pass().granted }
-
-// Lender is embedded in wal.Log, which is L.
-type Lender[L comparable] func(refusal error) L
-
-func (l Lender[L]) lend(refusal error) L { return l(refusal) }
-
-// Lend returns another handle of a wal.Log. Its appends and truncations return refusal.
-func Lend[L interface{ lend(error) L }](log L, refusal error) L { return log.lend(refusal) }
+func Granted(o Options) Kinds { return *o.granted() }

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/chansync"
 	"github.com/tidemark/tidemark/wal/internal/inner"
 )
@@ -59,9 +58,8 @@ type Options struct {
 // Archiver copies a log to an archive. Its methods are safe for concurrent use.
 type Archiver struct {
 	// Set by Start, then read-only.
-	log       *inner.Log
+	log       *inner.Source
 	opts      Options
-	keep      *chain.SegmentHold
 	pieceSize int64
 	kick      chan struct{}           // holds one: a Wait wants a round now
 	running   context.Context         // ends when the Archiver stops, with the reason as its cause
@@ -100,12 +98,11 @@ func start(log *wal.Log, store Store, opts *Options, host string, pieceSize int6
 		return nil, fmt.Errorf("archive: Options has Interval %v, MaxHeld %d, Keep %v and NewTimeline %d, want none below 0",
 			o.Interval, o.MaxHeld, o.Keep, o.NewTimeline)
 	}
-	a := &Archiver{log: inner.Of(log), pieceSize: pieceSize, kick: make(chan struct{}, 1), writing: chansync.NewMutex(), snapshots: chansync.NewMutex()}
+	a := &Archiver{log: inner.Of(log).NewSource(o.MaxHeld), pieceSize: pieceSize, kick: make(chan struct{}, 1), writing: chansync.NewMutex(), snapshots: chansync.NewMutex()}
 	o.Interval, o.Logger = cmp.Or(o.Interval, time.Second), cmp.Or(o.Logger, slog.Default()).With("wal", a.log.Dir)
-	a.opts, a.keep = o, a.log.Chain.Holds.Add(o.MaxHeld)
-	a.log.Chain.Holds.Remove(a.log.Await)
+	a.opts = o
 	a.writer.store, a.writer.place = timed{Store: store}, fmt.Sprintf("%.64s:%.200s, process ", host, a.log.Dir)
-	a.writer.inside, a.progress.current = a.log.Line != nil, time.Now()
+	a.writer.inside, a.progress.current = !a.log.IsReadOnly(), time.Now()
 	a.writer.mustExist = o.MustExist
 	a.writer.awaitsSnapshot = o.AwaitSnapshot
 	a.retention = retention{pruning: chansync.NewMutex(), named: map[string]bool{}}
@@ -186,7 +183,8 @@ func (a *Archiver) unfinished(err error) error {
 		return context.Cause(a.running)
 	}
 	s := a.Status()
-	err = fmt.Errorf("archive: %w, while the archive is known to reach LSN %d of %d", err, s.Archived, a.log.Chain.Last.Load())
+	_, last := a.log.Bounds()
+	err = fmt.Errorf("archive: %w, while the archive is known to reach LSN %d of %d", err, s.Archived, last)
 	if s.Err != nil {
 		err = fmt.Errorf("%w; the last upload: %w", err, s.Err)
 	}
@@ -267,28 +265,6 @@ func (a *Archiver) Close(ctx context.Context) error {
 	case <-ended:
 	case <-ctx.Done(): // a call of a file system may hang
 	}
-	if a.log.Owned {
-		a.endKeepLater()
-	} else {
-		a.endKeep()
-	}
+	a.log.Close(ownerGrace)
 	return err
-}
-
-// endKeepLater calls endKeep after ownerGrace, and completes the truncations of that time.
-func (a *Archiver) endKeepLater() {
-	a.keep.Lapsing.Store(true)
-	first := a.log.Chain.First.Load()
-	time.AfterFunc(ownerGrace, func() {
-		a.endKeep()
-		if a.log.Chain.First.Load() != first {
-			_ = a.log.Line.Sweep() // the log may be closed; otherwise its next truncation tries again
-		}
-	})
-}
-
-// endKeep lets the log drop the segments that the archive lacks.
-func (a *Archiver) endKeep() {
-	a.log.Chain.Holds.Remove(a.keep)
-	a.log.Swept()
 }

@@ -68,7 +68,7 @@ func (a *Archiver) explains(p plan, n note) bool {
 	switch {
 	case p.cause == "" || tip.N == 0:
 		return true
-	case a.writer.joined && a.log.Line != nil: // nothing else changes a log while it is open for writing
+	case a.writer.joined && !a.log.IsReadOnly(): // nothing else changes a log while it is open for writing
 		return true
 	case n.Token != tip.Restored || len(p.parts) == 0:
 		return false

@@ -88,7 +88,8 @@ func (a *Archiver) Prune(ctx context.Context) error {
 
 // expire gives up the points that are too old, and deletes their objects.
 func (a *Archiver) expire(ctx context.Context, c catalog) error {
-	if meta := a.log.Chain.Meta.Load(); meta != nil && streamop.LostBelow(meta.Data, a.log.Chain.First.Load()) != 0 {
+	meta := a.log.StoredMeta()
+	if first, _ := a.log.Bounds(); meta != nil && streamop.LostBelow(meta.Data, first) != 0 {
 		return fmt.Errorf("archive: retention waits, since old points may have the only copy: %w", streamop.ErrLost)
 	}
 	oldest, err := c.oldestToKeep(ctx, time.Now().Add(-a.opts.Keep))

@@ -122,9 +122,8 @@ func (a *Archiver) warnOfTakeover() {
 // reached notes that the tip is a part of img, and lets the log drop the segments before it.
 func (a *Archiver) reached(img *inner.Image) {
 	a.writer.joined = true
-	a.keep.Exceeded.Store(false)
 	a.progress.reached(a.writer.tip, img.Epoch)
-	if err := a.log.Release(a.keep, a.writer.tip.End.ID); err != nil && !errors.Is(err, wal.ErrClosed) {
+	if err := a.log.Release(a.writer.tip.End.ID); err != nil && !errors.Is(err, wal.ErrClosed) {
 		a.opts.Logger.Warn("archive: the log could not drop the segments that it has kept for the archive", "err", err)
 	}
 }
@@ -133,7 +132,7 @@ func (a *Archiver) reached(img *inner.Image) {
 func (a *Archiver) announce(p plan) {
 	tip, logger := a.writer.tip, a.opts.Logger
 	switch {
-	case len(p.parts) > 0 && (p.cause == CauseGap || p.cause == CauseStart && a.keep.Exceeded.Load()):
+	case len(p.parts) > 0 && (p.cause == CauseGap || p.cause == CauseStart && a.log.Exceeded()):
 		if a.progress.lost(tip.N) {
 			logger.Error("archive: the log has dropped segments that the archive lacks; the archive goes on after this gap",
 				"archived", tip.End.Last, "next", p.parts[0].First.Base)
@@ -156,7 +155,7 @@ func (a *Archiver) noteOutcome(err error) {
 	case isNew:
 		a.opts.Logger.Info("archive: uploads work again")
 	}
-	if a.keep.Exceeded.Load() && a.progress.warnOfLoss() {
+	if a.log.Exceeded() && a.progress.warnOfLoss() {
 		a.opts.Logger.Error("archive: the log has dropped segments that the archive may lack, since they exceed MaxHeld")
 	}
 }

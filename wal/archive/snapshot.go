@@ -25,10 +25,10 @@ import (
 //   - [wal.ErrOwned]: the log is that of a state machine, and has its snapshots itself.
 //   - An error of r, or of [Archiver.Sync].
 func (a *Archiver) Snapshot(ctx context.Context, lsn wal.LSN, r io.Reader) error {
-	if a.log.Line == nil {
+	if a.log.IsReadOnly() {
 		return wal.ErrReadOnly
 	}
-	epoch := a.log.Chain.Rewinds.Now()
+	epoch := a.log.Epoch()
 	ctx, cancel := a.whileRunning(ctx)
 	defer cancel()
 	if err := lock(ctx, a.snapshots); err != nil {
@@ -85,7 +85,7 @@ func (a *Archiver) admit(ctx context.Context, s snapshot, epoch uint64) error {
 	switch tip := a.writer.tip; {
 	case tip.Machine != 0:
 		return fmt.Errorf("archive: %w: a state machine has its snapshots in the log. Call Machine.Save", wal.ErrOwned)
-	case a.log.Kept(epoch, s.LSN) < s.LSN:
+	case a.log.Unchanged(epoch, s.LSN) < s.LSN:
 		return fmt.Errorf("archive: snapshot of LSN %d: %w", s.LSN, wal.ErrRewound)
 	case s.LSN == 0 || s.LSN > tip.End.Last:
 		return fmt.Errorf("archive: snapshot of LSN %d, want 1 to %d: %w", s.LSN, tip.End.Last, wal.ErrNotFound)

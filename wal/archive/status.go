@@ -113,7 +113,7 @@ func (a *Archiver) status() (_ Status, since wal.LSN) {
 	s.Lost = p.audit.lost()
 	s.Err = cmp.Or(s.Err, p.audit.err())
 	if s.Timeline = p.tip.Timeline; !p.tip.Partial {
-		s.Archived = a.log.Kept(p.epoch, p.tip.End.Last)
+		s.Archived = a.log.Unchanged(p.epoch, p.tip.End.Last)
 	}
 	if p.tip.Snapshot.LSN <= s.Archived {
 		s.Snapshot = p.tip.neededSnapshot().LSN

@@ -15,7 +15,6 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/chansync"
-	"github.com/tidemark/tidemark/wal/internal/commit"
 	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/internal/redo"
 )
@@ -87,7 +86,6 @@ type Journal struct {
 	root    string
 	place   redo.Root // root, with the id of the journal
 	log     *wal.Log
-	line    *commit.Line  // of log
 	lent    *wal.Log      // log, for callers
 	files   vfs.FS        // options.FS, with a bound on the descriptors
 	calls   chan struct{} // a semaphore: see maxCalls
@@ -177,7 +175,6 @@ func open(root string, o Options) (j *Journal, err error) {
 	if err != nil {
 		return nil, err
 	}
-	j.line = inner.Of(j.log).Line
 	j.lent = owner.Lend(j.log, fmt.Errorf("journal: %w: only the Journal may change its log", wal.ErrOwned))
 	j.place, err = redo.ReadRoot(o.FS, j.root)
 	if err == nil && (j.log.Meta() != nil || j.log.LastLSN() > 0) { // otherwise the first record comes with the meta
@@ -303,8 +300,7 @@ func (j *Journal) append(head, data []byte) (wal.LSN, error) {
 // meta, and a cancellation may take the space of KeepFree.
 func (j *Journal) write(head, data []byte) (wal.LSN, error) {
 	if head[0] != redo.KindCancel && j.log.LastLSN() > 0 {
-		place, err := j.line.Append(commit.Entry{Parts: [][]byte{head, data}})
-		return place.First, err
+		return inner.Of(j.log).AppendPlain(head, data)
 	}
 	var b wal.Batch
 	b.Add(slices.Concat(head, data))

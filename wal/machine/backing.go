@@ -9,7 +9,6 @@ import (
 	"github.com/tidemark/tidemark/internal/format/machinefmt"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/commit"
 	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/streams"
 )
@@ -42,19 +41,15 @@ type backing interface {
 	files() *wal.Log
 }
 
-// pending is an append to a backing. Only one of its last three fields is set.
+// pending is an append to a backing. Only one of its last two fields is set.
 type pending struct {
 	first    wal.LSN
-	single   commit.Begun
-	inLog    wal.Pending
+	inLog    inner.Begun
 	inStream streams.Pending
 }
 
 func (p *pending) wait(ctx context.Context) error {
-	switch {
-	case p.single.First != 0:
-		return p.single.Wait(ctx)
-	case p.inLog.First != 0:
+	if p.inLog.First() != 0 {
 		return p.inLog.Wait(ctx)
 	}
 	return p.inStream.Wait(ctx)
@@ -85,24 +80,12 @@ func openBacking(name string, o Options) (backing, error) {
 // ownLog is a log that has one machine.
 type ownLog struct {
 	*wal.Log
-	inside *inner.Log
+	inner *inner.Log
 }
 
-var logBatches = sync.Pool{New: func() any { return new(wal.Batch) }}
-
 func (l *ownLog) append(ctx context.Context, records [][]byte) (pending, error) {
-	if len(records) == 1 {
-		p, err := l.inside.Begin(ctx, records[0])
-		return pending{first: p.First, single: p}, err
-	}
-	b := logBatches.Get().(*wal.Batch)
-	defer logBatches.Put(b)
-	defer b.Reset()
-	for _, r := range records {
-		b.Add(r)
-	}
-	p, err := l.AppendBatchContext(ctx, b)
-	return pending{first: p.First, inLog: p}, err
+	begun, err := l.inner.Begin(ctx, nil, records)
+	return pending{first: begun.First(), inLog: begun}, err
 }
 
 func (l *ownLog) setRoot(root machinefmt.Root, records ...[]byte) (wal.LSN, error) {

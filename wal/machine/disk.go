@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/internal/format/machinefmt"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/chansync"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/streams"
 )
 
@@ -21,6 +22,7 @@ import (
 // its share covers. When the disk is full, a relief pauses all machines, empties the reserve, and lets each one save.
 // Since they are paused, a failed save leaves its chunks at the end of the log, where they can be dropped.
 type disk struct {
+	log   *inner.Log
 	set   *streams.Set     // nil: the log has one machine
 	names map[string]*core // its machines, also while they open; under disks
 
@@ -50,7 +52,8 @@ func lockDisk(m *core) (*disk, error) {
 	d := disks.bySet[set]
 	if d == nil {
 		d = &disk{set: set, names: map[string]*core{}, saving: chansync.NewMutex(), yield: make(chan error), mu: chansync.NewMutex(), shares: map[*core]int64{}}
-		d.reserve = newSaveRoom(m.log.files(), &m.opts)
+		d.log = inner.Of(m.log.files())
+		d.reserve = newSaveRoom(d.log, &m.opts)
 	}
 	if d.names[m.name] != nil {
 		return nil, fmt.Errorf("%w: the stream has an open machine", wal.ErrLocked)
@@ -61,9 +64,6 @@ func lockDisk(m *core) (*disk, error) {
 	}
 	return d, nil
 }
-
-// losses counts the times that the log has lost appends.
-func (d *disk) losses() uint64 { return d.reserve.log.Line.Cuts() }
 
 // join lets m, which has loaded its state, take part in reliefs.
 func (d *disk) join(m *core) {
@@ -212,7 +212,7 @@ func (d *disk) saveInRelief(m *core, cause error) error {
 // find out if the space is enough. Requires mu.
 func (d *disk) relieve() {
 	defer d.reliefs.Add(1)
-	d.reserve.log.Chain.Holds.RemoveLapsing()
+	d.log.EndGrace()
 	machines := slices.SortedFunc(maps.Keys(d.shares), func(a, b *core) int { return strings.Compare(a.name, b.name) })
 	for _, m := range machines {
 		m.pause()
@@ -249,7 +249,7 @@ func (d *disk) saveAll(machines []*core) {
 // reclaim returns once a set has given back the space of dropped records. While an archive keeps dropped segments,
 // moving the live records would only take more.
 func (d *disk) reclaim() {
-	held := d.reserve.log.KeepsOldest()
+	held := d.log.AwaitsCopy()
 	if d.set != nil && !held {
 		_ = d.set.Reclaim(context.Background()) // the set reports it
 	}

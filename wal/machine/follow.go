@@ -189,7 +189,7 @@ func (m *Machine[S, R]) catchUp(ctx context.Context) error {
 	if err := m.Err(); err != nil {
 		return err
 	}
-	if err := inner.Of(m.log.files()).Viewer.LookPatiently(); err != nil {
+	if err := inner.Of(m.log.files()).RefreshPatiently(); err != nil {
 		return err
 	}
 	_, target := m.log.Bounds()

@@ -134,7 +134,7 @@ func (m *core) shutDown() error {
 		m.unfollow()
 	}
 	if m.opts.Set == nil { // the last save may outlast the time for which a closed archiver keeps segments
-		inner.Of(m.log.files()).Chain.Holds.Freeze()
+		inner.Of(m.log.files()).ProlongGrace()
 	}
 	m.mu.Lock()
 	m.mu.closed = true

@@ -16,8 +16,8 @@ import (
 //	                       wakes; applies 7 and 8
 //	wakes, and returns     returns
 //
-// On a full disk the log loses appends, and gives their LSNs to others. So a note counts only if the log has lost nothing
-// since. Otherwise the call must confirm its place, once its own wait has succeeded.
+// On a full disk the log loses appends, and gives their LSNs to others. So a note counts only if inner.Log.Losses is
+// the same as before its append. Otherwise the call must confirm its place, once its own wait has succeeded.
 
 // notes has calls that wait for their sync. A call adds itself without a lock. All other uses require core.mu.
 type notes [1024]atomic.Pointer[call]
@@ -77,7 +77,7 @@ func (m *core) applyInOrder(c *call) error {
 
 // durableCall returns the call that is known to be durable at lsn, or nil. Requires mu.
 func (m *core) durableCall(lsn wal.LSN) *call {
-	if c := m.notes.slot(lsn).Load(); c != nil && c.first == lsn && lsn <= m.mu.durable && c.losses == m.disk.losses() {
+	if c := m.notes.slot(lsn).Load(); c != nil && c.first == lsn && lsn <= m.mu.durable && c.losses == m.disk.log.Losses() {
 		return c
 	}
 	if c := m.mu.confirmed[lsn]; c != nil && !c.isOwn() {

@@ -30,7 +30,7 @@ func TestNoteOfALostAppendDoesNotCount(t *testing.T) {
 	require.NoError(t, err)
 
 	lost := m.newRequest([]byte("lost"))
-	lost.losses = m.disk.losses()
+	lost.losses = m.disk.log.Losses()
 	lost.pending, err = m.log.append(t.Context(), [][]byte{make([]byte, 2<<20)})
 	require.NoError(t, err)
 	require.ErrorIs(t, lost.wait(t.Context()), wal.ErrNoSpace)

@@ -15,7 +15,6 @@ import (
 // saveRoom is the reserve of a log, measured in bytes of snapshots.
 type saveRoom struct {
 	*reserve.File
-	log      *inner.Log
 	keepFree int64
 	swell    float64 // bytes that a snapshot takes on the disk, for each of its own
 }
@@ -26,9 +25,8 @@ const (
 	overheadBytes = 96 << 10 // that a save may need in addition, for the heads of segments and for calls of Shrink
 )
 
-func newSaveRoom(log *wal.Log, o *Options) *saveRoom {
-	inside := inner.Of(log)
-	return &saveRoom{File: reserve.New(inside, o.Log.KeepFree), log: inside, keepFree: o.Log.KeepFree, swell: swellOf(o)}
+func newSaveRoom(log *inner.Log, o *Options) *saveRoom {
+	return &saveRoom{File: reserve.New(log, o.Log.KeepFree), keepFree: o.Log.KeepFree, swell: swellOf(o)}
 }
 
 // swellOf returns saveRoom.swell. With small segments or chunks, the headers may take more than the data.

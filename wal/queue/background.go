@@ -32,7 +32,7 @@ func (q *Queue) saveInBackground(w *warner) {
 		case <-q.stop:
 			return
 		}
-		if !q.sleep(q.opts.SyncEvery) || q.inside.Line.Ended() != nil {
+		if !q.sleep(q.opts.SyncEvery) || q.inner.Ended() != nil {
 			return
 		}
 		rotation := int64(noRotation)

@@ -198,7 +198,7 @@ func TestAStuckItemMakesNeitherTheMemoryNorOpenGrow(t *testing.T) {
 		}
 		require.NoError(t, r.Sync())
 		require.Less(t, len(r.Log().Meta()), 40)
-		require.LessOrEqual(t, inner.Of(r.Log()).Chain.Indexes.Bytes(), int64(2000))
+		require.LessOrEqual(t, inner.Of(r.Log()).IndexBytes(), int64(2000))
 		r.disk = r.disk.Kill()
 		r.Close()
 

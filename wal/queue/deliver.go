@@ -49,7 +49,7 @@ func (c *Consumer) Next(ctx context.Context) (Item, error) {
 // await returns when an item may be ready.
 func (c *Consumer) await(ctx context.Context) error {
 	q := c.q
-	news := q.inside.Chain.News.Arm()
+	news := q.inner.News()
 	changed := c.changed.Arm()
 	var freed <-chan struct{}
 	var due <-chan time.Time
@@ -66,7 +66,7 @@ func (c *Consumer) await(ctx context.Context) error {
 	if id != 0 || err != nil {
 		return err
 	}
-	if err := q.inside.Line.Ended(); err != nil {
+	if err := q.inner.Ended(); err != nil {
 		return err
 	}
 	select {

@@ -22,8 +22,8 @@ type Item struct {
 
 // items reads the items of a log. Its methods return wal.ErrTruncated if the log drops an item meanwhile.
 type items struct {
-	log    *wal.Log
-	inside *inner.Log
+	log   *wal.Log
+	inner *inner.Log
 }
 
 func itemsOf(log *wal.Log) items { return items{log, inner.Of(log)} }
@@ -39,7 +39,7 @@ func (s items) read(id ID) (Item, error) {
 func (s items) parse(id ID, record []byte) (Item, error) {
 	put, data, ok := queuefmt.ParseItem(record)
 	if !ok {
-		return Item{}, &wal.CorruptError{Path: s.inside.Dir, LSN: id, Next: id + 1, Reason: "the record is too short for an item"}
+		return Item{}, &wal.CorruptError{Path: s.inner.Dir, LSN: id, Next: id + 1, Reason: "the record is too short for an item"}
 	}
 	return Item{ID: id, Data: data, Time: put}, nil
 }

@@ -80,7 +80,7 @@ func (f *ledgerFile) prepare() error {
 
 // write makes a ledger durable. It counts while the log has that meta. The errors are those of an append.
 func (f *ledgerFile) write(meta, ledger []byte) error {
-	if err := f.log.Line.Ended(); err != nil {
+	if err := f.log.Ended(); err != nil {
 		return err
 	}
 	err := f.prepare()
@@ -148,9 +148,7 @@ func (s items) findLedger(from *ledgerFile) (f found, err error) {
 	if err != nil {
 		return f, fmt.Errorf("%w. Removing that file loses no item, and may repeat some", err)
 	}
-	if s.inside.Viewer != nil {
-		_ = s.inside.Viewer.Look() // if it fails, a slot may seem stale, and the result is only older
-	}
+	_ = s.inner.Refresh() // if it fails, a slot may seem stale, and the result is only older
 	first, last := s.log.Bounds()
 	stored, slot, err := queuefmt.Newest(meta, file)
 	proved := stored.Reach()

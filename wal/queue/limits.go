@@ -86,7 +86,7 @@ func (q *Queue) awaitRoom(ctx context.Context, size int64) error {
 	for {
 		freed := q.freed.Arm()
 		written := q.written.Arm()
-		failed := q.inside.Chain.News.Arm() // also fires for other news of the log
+		failed := q.inner.News() // also fires for other news of the log
 		admitted, err := q.tryAdmit(size)
 		if admitted {
 			q.keepFilesInLimit(ctx)
@@ -107,7 +107,7 @@ func (q *Queue) awaitRoom(ctx context.Context, size int64) error {
 
 // tryAdmit returns false without an error if the Put must wait. Requires limiting.
 func (q *Queue) tryAdmit(size int64) (bool, error) {
-	if err := q.inside.Line.Ended(); err != nil {
+	if err := q.inner.Ended(); err != nil {
 		return false, err
 	}
 	q.usage.Lock()
@@ -170,14 +170,11 @@ func (q *Queue) usageFrom(front ID) (stored int64, oldest time.Time, err error) 
 	return stored, oldest, err
 }
 
-// bytesForLimit is Chain.BytesFrom, which may count too much beside a bad sector.
+// bytesForLimit may count too much beside a bad sector.
 func (q *Queue) bytesForLimit(id ID) (stored, unsure int64, err error) {
-	before, _ := q.inside.Chain.Sectors.Stats()
-	stored, unsure, err = q.inside.Chain.BytesFrom(id)
-	if after, readErr := q.inside.Chain.Sectors.Stats(); after > before {
-		q.reportInexact("MaxBytes", readErr)
-	}
-	return stored, unsure, err
+	size, err := q.inner.SizeFrom(id)
+	q.reportInexact("MaxBytes", size.ReadErr)
+	return size.Bytes, size.Unsure, err
 }
 
 // timeForLimit is timeNear. An unreadable item has the age of a later one, and none if there is no such item.

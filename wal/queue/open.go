@@ -43,7 +43,7 @@ func open(dir string, o Options) (*Queue, error) {
 	q.logger = cmp.Or(o.Log.Logger, slog.Default()).With("queue", cmp.Or(o.Log.Name, dir))
 	q.close = sync.OnceValue(q.shutDown)
 	q.saving.Mutex = chansync.NewMutex()
-	q.saving.reserve = reserve.New(q.inside, o.Log.KeepFree)
+	q.saving.reserve = reserve.New(q.inner, o.Log.KeepFree)
 	if err := q.load(); err != nil {
 		_ = log.Close() // err is the one to report
 		return nil, err
@@ -63,7 +63,7 @@ func (q *Queue) load() error {
 	q.mu.consumers = map[string]*Consumer{}
 	q.usage.stored = min(q.opts.MaxBytes, math.MaxInt64/2) // so the first Put measures
 	s := &q.saving
-	s.file = ledgerFile{log: q.inside, inForce: queuefmt.NoSlot}
+	s.file = ledgerFile{log: q.inner, inForce: queuefmt.NoSlot}
 	if len(q.log.Meta()) == 0 { // wal.Open has refused such a log unless it is empty
 		empty := queuefmt.Ledger{Time: time.Now(), Front: q.log.FirstLSN()}
 		if err := q.appendLedger(empty.Encode(), onlyInLog); err != nil {

@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/format/queuefmt"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/commit"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // Put adds an item, and returns its ID once it is durable. Concurrent calls share one write and one sync. The queue does not
@@ -74,67 +73,26 @@ func (q *Queue) write(ctx context.Context, items [][]byte, size int64) (ID, erro
 	if err := q.admit(ctx, size); err != nil {
 		return 0, err
 	}
-	var w write
-	err := q.beginWrite(ctx, &w, items)
+	header := queuefmt.ItemHeader(time.Now())
+	w, err := q.inner.Begin(ctx, header[:], items)
 	if err == nil {
-		err = w.wait(ctx)
+		err = w.Wait(ctx)
 		if err != nil && err == ctx.Err() {
 			go q.finishAlone(w, size)
 			return 0, fmt.Errorf("%w: %w", wal.ErrUnknownOutcome, err)
 		}
 	}
-	q.endWrite(w.first, size, err)
+	q.endWrite(w.First(), size, err)
 	if err != nil {
 		return 0, err
 	}
-	return w.first, nil
-}
-
-// write is an append of one item or of a batch. Its caller must wait for it at once.
-type write struct {
-	first  ID
-	single commit.Begun
-	batch  wal.Pending
-}
-
-func (w *write) wait(ctx context.Context) error {
-	if w.single.First != 0 {
-		return w.single.Wait(ctx)
-	}
-	return w.batch.Wait(ctx)
-}
-
-func (q *Queue) beginWrite(ctx context.Context, w *write, items [][]byte) (err error) {
-	header := queuefmt.ItemHeader(time.Now())
-	if len(items) == 1 {
-		w.single, err = q.inside.BeginPrefixed(ctx, header, items[0])
-		w.first = w.single.First
-	} else {
-		w.batch, err = q.appendBatch(ctx, header[:], items)
-		w.first = w.batch.First
-	}
-	return err
-}
-
-// batches has the memory in which PutBatch makes records. The log copies them.
-var batches = sync.Pool{New: func() any { return new(wal.Batch) }}
-
-func (q *Queue) appendBatch(ctx context.Context, header []byte, items [][]byte) (wal.Pending, error) {
-	batch := batches.Get().(*wal.Batch)
-	defer batches.Put(batch)
-	batch.Reset()
-	for _, data := range items {
-		record := batch.Extend(len(header) + len(data))
-		copy(record, header)
-		copy(record[len(header):], data)
-	}
-	return q.log.AppendBatchContext(ctx, batch)
+	return w.First(), nil
 }
 
 // finishAlone waits for a write whose caller has given up. Otherwise its loss would make the log refuse all later ones.
-func (q *Queue) finishAlone(w write, size int64) {
-	err := w.wait(context.Background())
-	q.endWrite(w.first, size, err)
+func (q *Queue) finishAlone(w inner.Begun, size int64) {
+	err := w.Wait(context.Background())
+	q.endWrite(w.First(), size, err)
 }
 
 // endWrite follows each successful admit.

@@ -57,7 +57,7 @@ type Queue struct {
 // Log returns the queue's log, for its Stats and for package archive. It refuses appends and truncations. A copy of it has all
 // items, and may lack acknowledgements: see [Queue.Checkpoint]. Close the queue, and not this log.
 func (q *Queue) Log() *wal.Log {
-	return owner.Lend(q.log, fmt.Errorf("%w: only its queue may change the log in %s", wal.ErrOwned, q.inside.Dir))
+	return owner.Lend(q.log, fmt.Errorf("%w: only its queue may change the log in %s", wal.ErrOwned, q.inner.Dir))
 }
 
 // Err is [wal.Log.Err]: it returns nil while the disk takes writes. After [wal.ErrFailed], close the queue and open it again.

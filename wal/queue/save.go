@@ -129,7 +129,7 @@ func (q *Queue) fitsBudget(front ID, size int, acksEach int64) bool {
 	switch {
 	case int64(size) > segmentSize/saveCost: // each new segment would begin with a copy of it
 		return false
-	case front > q.log.LastLSN() || q.inside.GainAt(front).Segments, acksEach >= int64(size)+q.opts.overhead(1):
+	case front > q.log.LastLSN() || q.inner.GainAt(front).Segments, acksEach >= int64(size)+q.opts.overhead(1):
 		return true
 	}
 	q.usage.Lock()
@@ -154,7 +154,7 @@ func (q *Queue) appendLedger(encoded []byte, where place) error {
 
 func (q *Queue) setMeta(meta []byte, where place) error {
 	if where == aside {
-		return q.inside.SetMetaAside(meta)
+		return q.inner.SetMeta(meta)
 	}
 	var batch wal.Batch
 	batch.SetMeta(meta)

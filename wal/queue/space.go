@@ -25,7 +25,7 @@ func (q *Queue) reclaim(rotation int64) error { return q.truncate(q.saving.front
 
 // truncate drops the segments before item front. Requires saving.
 func (q *Queue) truncate(front ID, rotation int64) error {
-	gain := q.inside.GainAt(front)
+	gain := q.inner.GainAt(front)
 	emptied := gain.Newest >= rotation
 	if gain.Segments || gain.Released || gain.Held || emptied { // the log reports a hold to walctl
 		if err := q.log.TruncateFront(max(front, q.log.FirstLSN())); err != nil {
@@ -35,18 +35,18 @@ func (q *Queue) truncate(front ID, rotation int64) error {
 	if !emptied {
 		return nil
 	}
-	return q.inside.Reclaim(front)
+	return q.inner.Reclaim(front)
 }
 
 // hasLeftovers reports whether space may come back without a further acknowledgement. Requires saving.
 func (q *Queue) hasLeftovers() bool {
-	gain := q.inside.GainAt(q.saving.front)
-	return gain.Segments || gain.Held || gain.Kept || gain.Released || gain.Newest >= worthRotation
+	gain := q.inner.GainAt(q.saving.front)
+	return gain.Segments || gain.Held || gain.Uncopied || gain.Released || gain.Newest >= worthRotation
 }
 
 // keepFilesInLimit truncates for a Put near MaxBytes. The background alone would let fast producers outgrow that limit.
 func (q *Queue) keepFilesInLimit(ctx context.Context) {
-	if !q.inside.GainAt(q.front()).Segments || q.saving.LockContext(ctx) != nil {
+	if !q.inner.GainAt(q.front()).Segments || q.saving.LockContext(ctx) != nil {
 		return
 	}
 	defer q.saving.Unlock()
@@ -59,7 +59,7 @@ func (q *Queue) makeSpace(ctx context.Context) error {
 		return err
 	}
 	defer q.saving.Unlock()
-	q.inside.Chain.Holds.RemoveLapsing()
+	q.inner.EndGrace()
 	front := q.front()
 	// If the save fails, a crash only forgets counts. The next write tells whether the truncation has helped.
 	_ = q.save(anywhere)

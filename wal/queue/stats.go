@@ -91,7 +91,7 @@ func Inspect(dir string, opts *wal.Options) (Stats, error) {
 	}
 	queue := itemsOf(log)
 	for {
-		f, err := queue.findLedger(&ledgerFile{log: queue.inside})
+		f, err := queue.findLedger(&ledgerFile{log: queue.inner})
 		if err != nil {
 			return Stats{}, fmt.Errorf("queue: %s: %w", dir, err)
 		}
@@ -133,8 +133,9 @@ func (s items) complete(stats *Stats, timeOf func(ID) (time.Time, error)) (err e
 			*b = *backlogs[i-1]
 			continue
 		}
-		var sizeErr, timeErr error
-		b.Bytes, _, sizeErr = s.inside.Chain.BytesFrom(b.First)
+		size, sizeErr := s.inner.SizeFrom(b.First)
+		b.Bytes = size.Bytes
+		var timeErr error
 		b.Oldest, timeErr = timeOf(b.First)
 		err = cmp.Or(err, timeErr, sizeErr)
 	}

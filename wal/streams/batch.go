@@ -28,10 +28,10 @@ type Batch struct {
 	byStream map[*Stream]*Part
 	mapped   int // so many of the first parts are in byStream
 
-	ownerPass // for package machine; Reset keeps it
+	grants // for package machine; Reset keeps it
 }
 
-type ownerPass = owner.Pass
+type grants = owner.Grants
 
 // Stream returns the part of the batch for st, and adds one if there is none. The part is valid
 // until [Batch.Reset].
@@ -188,7 +188,7 @@ func (p *Part) First() LSN { return p.got }
 // AppendBatch makes the changes of b in one step. It returns when [Stream.Append] would. The errors
 // are those of the methods of Stream that make these changes. They name the stream that refused.
 func (s *Set) AppendBatch(b *Batch) error {
-	return s.submitAndWait(b.parts, owner.Granted(&b.ownerPass), false)
+	return s.submitAndWait(b.parts, owner.Granted(&b.grants), false)
 }
 
 // AppendBatchAsync is [Stream.AppendAsync] for a batch. An empty batch is a barrier: its Pending is
@@ -201,7 +201,7 @@ func (s *Set) AppendBatchAsync(b *Batch) (Pending, error) {
 // AppendBatchContext is [Set.AppendBatchAsync] with a context. If ctx has ended, or ends while the batch
 // waits, the error is that of ctx. The batch has then changed nothing: see [wal.Log.AppendContext].
 func (s *Set) AppendBatchContext(ctx context.Context, b *Batch) (Pending, error) {
-	return s.submitParts(ctx, b.parts, owner.Granted(&b.ownerPass), async)
+	return s.submitParts(ctx, b.parts, owner.Granted(&b.grants), async)
 }
 
 // change makes the changes of p, and returns once they are durable.

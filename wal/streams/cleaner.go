@@ -203,7 +203,7 @@ func (s *Set) work(ctx context.Context) error {
 // one, and refuses it if a record there is damaged.
 func (s *Set) finish(ctx context.Context) error {
 	s.settle(s.newest())
-	hasNewKey := s.codec.IsStale(inner.Of(s.log).Chain.Meta.Load())
+	hasNewKey := s.codec.IsStale(inner.Of(s.log).StoredMeta())
 	if hasNewKey && s.log.LastLSN() == s.log.Recovery().Last { // Open and Close alone must not make a new key needed
 		return nil
 	}

@@ -31,7 +31,7 @@ type held struct {
 
 // holder names the archive or the hold that keeps the oldest segment, or returns "".
 func (s *Set) holder() string {
-	if inner.Of(s.log).KeepsOldest() {
+	if inner.Of(s.log).AwaitsCopy() {
 		return "an archive that lacks them"
 	}
 	for _, h := range s.log.Holds() {
@@ -48,7 +48,7 @@ func (s *Set) noteHeld() {
 	h.freeSince = time.Time{}
 	first := s.log.FirstLSN()
 	switch gain := inner.Of(s.log).GainAt(first); {
-	case first >= h.cut && !gain.Kept && !gain.Released:
+	case first >= h.cut && !gain.Uncopied && !gain.Released:
 		h.lookEvery = 0
 	case s.log.Stats().NoSpace > 0: // since Open
 		h.lookEvery = lookWhenFull

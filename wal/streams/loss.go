@@ -38,8 +38,7 @@ func (q *queue) refusal(st *Stream) error {
 // hasLostOps reports whether the queue may have ops that the log will never write. It does not wait.
 // Requires order.
 func (s *Set) hasLostOps() bool {
-	line := inner.Of(s.log).Line
-	return line.NextLSN() < s.order.next || line.Failure() != nil
+	return inner.Of(s.log).MayHaveLost(s.order.next)
 }
 
 // rollBack waits for the outcome of all accepted ops, and forgets those that the log has lost. It

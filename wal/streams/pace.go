@@ -49,7 +49,7 @@ func (s *Set) leaveSync(p Pending) {
 	}
 	timeout := time.After(patience)
 	for {
-		news := inner.Of(s.log).Chain.News.Arm()
+		news := inner.Of(s.log).News()
 		if s.log.LastLSN() >= p.log.Last {
 			return
 		}

@@ -70,7 +70,7 @@ func (s *Set) onDemand(ctx context.Context, work func(context.Context) error) er
 	if s.readOnly {
 		return wal.ErrReadOnly
 	}
-	inner.Of(s.log).Chain.Holds.RemoveLapsing()
+	inner.Of(s.log).EndGrace()
 	s.cleaner.used.Store(true)
 	s.cleaner.pace.forget() // this caller may be the only one
 	ctx, cancel := context.WithCancel(ctx)
@@ -109,7 +109,7 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 	k.noteRefusals(refused)
 	full := refused != k.refused || errors.Is(s.log.Err(), wal.ErrNoSpace)
 	if full {
-		inner.Of(s.log).Chain.Holds.RemoveLapsing()
+		inner.Of(s.log).EndGrace()
 	}
 	released := s.isReleased()
 	if released {

@@ -23,13 +23,24 @@ type SegmentHold struct {
 
 // SegmentHolds has the holds of a chain. It is safe for concurrent use.
 type SegmentHolds struct {
+	await *SegmentHold // set by Await, then read-only; may be nil
+
 	mu     sync.Mutex
 	list   []*SegmentHold // is replaced, and never changed
 	frozen bool
 }
 
-// Add returns a SegmentHold of all segments, which keeps at most that many bytes; 0: any number.
+// Await holds all segments until the first Add. It is called before the chain is used.
+func (hs *SegmentHolds) Await() { hs.await = hs.add(0) }
+
+// Add returns a SegmentHold of all segments, which holds at most that many bytes; 0: any number.
 func (hs *SegmentHolds) Add(most int64) *SegmentHold {
+	h := hs.add(most)
+	hs.Remove(hs.await)
+	return h
+}
+
+func (hs *SegmentHolds) add(most int64) *SegmentHold {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
 	h := &SegmentHold{Since: time.Now(), most: most}

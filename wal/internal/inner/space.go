@@ -1,22 +1,27 @@
 package inner
 
-import "github.com/tidemark/tidemark/segment"
+import (
+	"slices"
 
-// This file answers the owner of a log that takes appends. The owner decides which records it needs, and when space is worth
-// some syncs. The log decides about the files.
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/internal/chain"
+)
+
+// This file answers the owner of a log about space. The owner decides which records it needs, and when space is worth some
+// syncs. The log decides about the files. Reclaim, GainAt and WithRoom require a writable log.
 
 // Reclaim is wal.Log.Reclaim, but does not wait until the files are deleted. An append that needs their space does.
 // The owner needs no record before first. If a hold keeps such records in the newest segment, Reclaim still ends that.
 func (l *Log) Reclaim(first segment.LSN) error {
-	defer l.Swept()
-	return l.Line.Reclaim(first)
+	defer l.holds.Released()
+	return l.line.Reclaim(first)
 }
 
 // Gain says what the log could give back if it began with a certain record.
 type Gain struct {
-	Segments bool  // TruncateFront would drop a segment, at once or when an archive has it
+	Segments bool  // TruncateFront would drop a segment, at once or when each Source has released it
 	Held     bool  // a hold would limit TruncateFront
-	Kept     bool  // the log has its oldest segment only because an archive lacks it
+	Uncopied bool  // see AwaitsCopy
 	Released bool  // nothing needs the oldest segment: Reclaim or any TruncateFront would drop it
 	Newest   int64 // if the owner needs no record: about how many bytes of the newest segment TruncateFront and Reclaim would free
 }
@@ -25,28 +30,64 @@ type Gain struct {
 // heads of segments. One that it cannot read counts as needed if it may have record first.
 func (l *Log) GainAt(first segment.LSN) (g Gain) {
 	unheld := first
-	if holds := l.Line.Holds(); len(holds) > 0 {
+	if holds := l.line.Holds(); len(holds) > 0 {
 		unheld = min(first, holds[0].LSN)
 	}
 	g.Held = unheld < first
-	list := *l.Chain.List()
+	list := *l.chain.List()
 	if len(list) == 0 {
 		return g
 	}
 	at, _ := list.At(unheld) // after an error, at is still not above the segment of that record
-	spent := len(l.Chain.Spent())
+	spent := len(l.chain.Spent())
 	g.Segments = at > spent
-	g.Kept = l.KeepsOldest()
-	g.Released = spent > 0 && !g.Kept
-	if first <= l.Chain.Last.Load() {
+	g.Uncopied = l.AwaitsCopy()
+	g.Released = spent > 0 && !g.Uncopied
+	if first <= l.chain.Last.Load() {
 		return g
 	}
 	newest := list[len(list)-1]
 	if newest.MayBeginBefore(first) {
 		g.Newest = newest.End.Load()
 	}
-	if l.Line.IsLarge(newest.Room()) {
+	if l.line.IsLarge(newest.Room()) {
 		g.Newest = max(g.Newest, newest.Room())
 	}
 	return g
 }
+
+// AwaitsCopy reports whether the log has its oldest segment only because a [Source] has not released it.
+func (l *Log) AwaitsCopy() bool {
+	spent := l.chain.Spent()
+	return len(spent) > 0 && slices.ContainsFunc(l.chain.Holds.All(), func(h *chain.SegmentHold) bool { return h.From.Load() <= spent[0].ID })
+}
+
+// EndGrace lets the next truncation drop the segments that only a closed [Source] holds. It is for an owner that needs the
+// space now.
+func (l *Log) EndGrace() { l.chain.Holds.RemoveLapsing() }
+
+// ProlongGrace lets each [Source] hold its segments as long as the log is open. It is for an owner that begins to close, and
+// may take longer than the grace.
+func (l *Log) ProlongGrace() { l.chain.Holds.Freeze() }
+
+// Size is the size of the records from one LSN on.
+type Size struct {
+	Bytes   int64 // without the heads and seals of the segments
+	Unsure  int64 // the part of Bytes in unreadable segments that may lie before that record
+	ReadErr error // not nil: the log has met a bad sector during the measurement, so Bytes may be too large
+}
+
+// SizeFrom measures the log from record lsn on. It reads that record, and the ends of the later segments. Damage and bad
+// sectors make the result less exact, and are no errors.
+func (l *Log) SizeFrom(lsn segment.LSN) (s Size, err error) {
+	before, _ := l.chain.Sectors.Stats()
+	s.Bytes, s.Unsure, err = l.chain.BytesFrom(lsn)
+	if after, readErr := l.chain.Sectors.Stats(); after > before {
+		s.ReadErr = readErr
+	}
+	return s, err
+}
+
+// WithRoom calls f, which needs space beside the log. If the disk is full, WithRoom deletes the files that the log has dropped
+// or would reuse, and calls f again. Appends wait meanwhile. If the log has ended, WithRoom returns that without a call.
+func (l *Log) WithRoom(f func() error) error { return l.line.WithRoom(f) }

@@ -22,6 +22,15 @@ func (b *Batch) Add(data []byte) {
 	b.Drafts = segment.AppendDraft(b.Drafts, segment.TypeRecord, true, data)
 }
 
+// AddParts adds one record, with a copy of prefix and of data.
+func (b *Batch) AddParts(prefix, data []byte) {
+	b.count(len(prefix) + len(data))
+	b.Drafts = segment.AppendRoom(b.Drafts, segment.TypeRecord, true, 0)
+	b.Drafts = append(b.Drafts, prefix...)
+	b.Drafts = append(b.Drafts, data...)
+	b.Drafts = segment.EndDraft(b.Drafts, b.Last, 0)
+}
+
 // Extend adds a record of n zero bytes and returns them for the caller to fill.
 func (b *Batch) Extend(n int) []byte {
 	b.count(n)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
-	"github.com/tidemark/tidemark/wal/internal/commit"
+	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
@@ -84,7 +84,7 @@ func (r *File) Empty() {
 func (r *File) Hold(size int64) error {
 	err := r.Resize(size)
 	if vfs.IsNoSpace(err) {
-		_ = r.log.Line.WithRoom(func() error { // an append reports a log that has failed
+		_ = r.log.WithRoom(func() error { // an append reports a log that has failed
 			err = r.Resize(size)
 			return err
 		})
@@ -114,7 +114,7 @@ func (r *File) Resize(size int64) error {
 	if r.renewed && size == r.size.Load() {
 		return nil
 	}
-	if err := r.log.Line.Ended(); errors.Is(err, commit.ErrClosed) {
+	if err := r.log.Ended(); errors.Is(err, wal.ErrClosed) {
 		return err // the directory may have another writer by now
 	}
 	f, err := r.log.FS.Open(r.path, vfs.ReadWrite)

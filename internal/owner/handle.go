@@ -1,0 +1,43 @@
+package owner
+
+import "cmp"
+
+// Handle is embedded in wal.Log. The handles of one log differ only in their refusal.
+type Handle struct {
+	inner   Inner
+	refusal error // of appends and truncations; nil: the handle takes them
+}
+
+// Inner is *inner.Log. The server imports this package, and may not import that one.
+type Inner interface{ Attend() }
+
+// NewHandle returns the first handle of a log.
+func NewHandle(inner Inner, refusal error) Handle { return Handle{inner, refusal} }
+
+func (h *Handle) own() *Handle { return h }
+
+// Log is *wal.Log.
+type Log interface{ own() *Handle }
+
+// InnerOf is for inner.Of.
+func InnerOf(log Log) Inner { return log.own().inner }
+
+// Refusal returns why h takes no appends and truncations, or nil.
+func Refusal(h *Handle) error { return h.refusal }
+
+// Lend returns another handle of a wal.Log, for the users of its owner. Its appends and truncations return refusal.
+func Lend[T any, L interface {
+	*T
+	Log
+}](log L, refusal error) L {
+	lent := L(new(T))
+	*lent = *log
+	lent.own().refusal = cmp.Or(log.own().refusal, refusal)
+	return lent
+}
+
+// Attend promises a writable wal.Log that the caller soon asks for the sync of each asynchronous append. The log then
+// leaves the write to that sync, which saves a timer and two goroutines. If the caller does not ask, the log writes late.
+//
+// Released servers call Attend, so its path and signature stay.
+func Attend(log Log) { InnerOf(log).Attend() }
