@@ -171,33 +171,6 @@ func (l *Line) dropCut(t *lead, now tail.State) {
 	}
 }
 
-// logStall logs and reports when the log begins to refuse appends, and when it writes them again.
-// It does not log each refused append. Requires mu.
-func (l *Line) logStall(t *lead, now tail.State, c tail.Counts) {
-	err, was, news := t.noSpace, l.mu.logged, false
-	if t.cut != nil {
-		err, news = t.cut.Err, true
-	}
-	switch {
-	case err != nil && l.mu.stall.ofAll() != nil && (was == nil || errors.Is(was, tail.ErrNoSpace) != errors.Is(err, tail.ErrNoSpace)):
-		l.mu.logged, news = err, true
-		l.Logger.Error("wal: appends are refused until one can be written again",
-			"dir", l.Path, "last", now.Last, "err", err)
-	case err == nil && was != nil && l.writesAgain(now, c):
-		l.mu.logged = nil
-		l.Logger.Info("wal: appends are written again", "dir", l.Path, "last", now.Last)
-	}
-	if news && errors.Is(err, tail.ErrNoSpace) {
-		l.Events.NoSpace(err)
-	}
-}
-
-// writesAgain reports whether a turn has written appends, and not only those that pass a stall.
-// Requires mu.
-func (l *Line) writesAgain(now tail.State, c tail.Counts) bool {
-	return now.Failed == nil && c.Groups > 0 && l.mu.stall.ofAll() == nil
-}
-
 // passLead gives the lead to the oldest waiter that needs it, or wakes the flusher. Requires mu,
 // and that nobody leads.
 func (l *Line) passLead() {

@@ -3,6 +3,8 @@ package commit
 import (
 	"context"
 	"errors"
+
+	"github.com/tidemark/tidemark/wal/internal/tail"
 )
 
 // stall says which appends must find space before they are queued. It begins when an append finds
@@ -82,42 +84,29 @@ func (l *Line) search(t *lead, size int64) error {
 // errChanged says that the append may no longer need to find space.
 var errChanged = errors.New("commit: the stall has changed")
 
-// unreported are lost appends that no caller knows about yet. Wait reports one append only. So
-// after a Wait has returned an error, Sync still has to report the other lost appends.
-type unreported struct {
-	err    error           // of the append that was lost last
-	seqs   map[uint64]bool // positions of the lost appends
-	many   bool            // there are more than seqs can hold
-	losses uint64          // counts the lost appends, reported or not
+// logStall logs and reports when the log begins to refuse appends, and when it writes them again.
+// It does not log each refused append. Requires mu.
+func (l *Line) logStall(t *lead, now tail.State, c tail.Counts) {
+	err, was, news := t.noSpace, l.mu.logged, false
+	if t.cut != nil {
+		err, news = t.cut.Err, true
+	}
+	switch {
+	case err != nil && l.mu.stall.ofAll() != nil && (was == nil || errors.Is(was, tail.ErrNoSpace) != errors.Is(err, tail.ErrNoSpace)):
+		l.mu.logged, news = err, true
+		l.Logger.Error("wal: appends are refused until one can be written again",
+			"dir", l.Path, "last", now.Last, "err", err)
+	case err == nil && was != nil && l.writesAgain(now, c):
+		l.mu.logged = nil
+		l.Logger.Info("wal: appends are written again", "dir", l.Path, "last", now.Last)
+	}
+	if news && errors.Is(err, tail.ErrNoSpace) {
+		l.Events.NoSpace(err)
+	}
 }
 
-// maxUnreported limits the memory for appends that nobody asks about. A single loss fits: it is at
-// most a full turn and a full queue.
-const maxUnreported = 2 * QueueOps
-
-func (u *unreported) add(seq uint64, err error) {
-	u.err = err
-	u.losses++
-	if len(u.seqs) == maxUnreported {
-		u.many = true
-		return
-	}
-	if u.seqs == nil {
-		u.seqs = map[uint64]bool{}
-	}
-	u.seqs[seq] = true
-}
-
-// remove notes that a caller got the error of the append at position seq.
-func (u *unreported) remove(seq uint64) { delete(u.seqs, seq) }
-
-// take returns the error to report, or nil, and forgets all appends. It also reports appends that
-// were lost after losses was before, even if a Wait has reported them meanwhile.
-func (u *unreported) take(before uint64) error {
-	if len(u.seqs) == 0 && !u.many && u.losses == before {
-		return nil
-	}
-	clear(u.seqs)
-	u.many = false
-	return u.err
+// writesAgain reports whether a turn has written appends, and not only those that pass a stall.
+// Requires mu.
+func (l *Line) writesAgain(now tail.State, c tail.Counts) bool {
+	return now.Failed == nil && c.Groups > 0 && l.mu.stall.ofAll() == nil
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/tail"
 )
 
-// This file has the methods that concern all appends: Sync, Rotate and Close.
+// This file has the methods that concern all appends: Sync, Flush and Close.
 
 // Sync returns once all earlier appends are durable. If the log has lost an append that no caller
 // waited for, and no Wait has reported that, Sync returns the error, once. The log then takes
@@ -52,24 +52,10 @@ func syncOf(err error) error {
 	return fmt.Errorf("%w: %w", tail.ErrUnknownOutcome, err)
 }
 
-// Rotate ends the newest segment and begins another, unless the newest is empty: see [tail.Tail.Used]. It returns once
-// all earlier appends are durable. After ErrNoSpace or ErrNotReady the segment goes on.
-func (l *Line) Rotate() error {
-	if !l.Relaxed {
-		return l.leadAndSync(func(t *tail.Tail, _ *tail.Request) error { return t.Rotate(t.Used()) })
-	}
-	var used uint64
-	err := l.lead(func(t *tail.Tail) error {
-		used = t.Used()
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	if used != 0 {
-		l.supply.MakeNow() // without the lead, so that appends go on
-	}
-	return l.leadAndSync(func(t *tail.Tail, _ *tail.Request) error { return t.Rotate(used) })
+// Flush returns once all earlier appends are durable or have failed. Unlike Sync, it leaves their
+// errors to their own callers.
+func (l *Line) Flush() error {
+	return l.leadAndSync(func(*tail.Tail, *tail.Request) error { return nil })
 }
 
 // Close makes all appends in the queue durable, marks the log as closed, and wakes all waiters.
