@@ -261,5 +261,5 @@ func (l *Log) Rotate() error {
 	if l.line == nil {
 		return ErrReadOnly
 	}
-	return l.line.Rotate()
+	return l.line.Upkeep().Rotate()
 }

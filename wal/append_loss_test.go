@@ -39,7 +39,7 @@ func TestReusedLSNIsNotAcknowledgedAfterManyCuts(t *testing.T) {
 	l.fill(1)
 	large := make([]byte, 2*small)
 	var old []Pending
-	for range keptCuts + 20 {
+	for range maxLosses + 20 {
 		l.spaceLeft(0)
 		p, err := l.AppendAsync(large)
 		require.NoError(t, err)

@@ -184,7 +184,7 @@ func TestWaitDurableAfterManyLosses(t *testing.T) {
 		l.memory().SetLimit(1)
 		var b Batch
 		b.TruncateAll(1)
-		for range commit.MaxCuts + 2 {
+		for range commit.MaxLosses + 2 {
 			p, err := l.AppendBatchAsync(&b)
 			if err == nil {
 				require.ErrorIs(t, p.Wait(ctx), ErrNoSpace)

@@ -157,7 +157,7 @@ func findTarget(fsys FS, dir string, s Sidecar) error {
 
 // image ends the active segment, and returns the log once it changes none of the older ones.
 func (l *Log) image() (front segment.Front, err error) {
-	if front, err = l.line.Image(); err != nil {
+	if front, err = l.line.Upkeep().Image(); err != nil {
 		return front, err
 	}
 	select {

@@ -22,7 +22,7 @@ const (
 	handAfter    = commit.HandAfter
 	markAfter    = commit.MarkAfter
 	restAfter    = commit.RestAfter
-	keptCuts     = commit.MaxCuts
+	maxLosses    = commit.MaxLosses
 	maxAhead     = tail.MaxAhead
 	maxSeals     = tail.MaxSeals
 	maxSpares    = supply.MaxSpares

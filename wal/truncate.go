@@ -73,7 +73,7 @@ func (l *Log) Reclaim(ctx context.Context) error {
 		return err
 	}
 	err := inner.Of(l).Reclaim(0)
-	return cmp.Or(err, l.line.AwaitRemovals(ctx))
+	return cmp.Or(err, l.line.Upkeep().AwaitRemovals(ctx))
 }
 
 // errPassesDamage refuses a truncation at the back. Only the head of the next segment would say that the records are dropped.

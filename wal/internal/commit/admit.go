@@ -62,7 +62,7 @@ func (l *Line) overcome(ctx context.Context, o *obstacle, t *try) error {
 
 // writeForOthers makes the turn t, which has no append of the caller.
 func (l *Line) writeForOthers(t *lead) {
-	t.cut = t.Write()
+	t.loss = t.Write()
 	l.settle(t, want{seq: nothing})
 }
 
@@ -117,7 +117,6 @@ func (l *Line) findRoom(size int, t *ticket) *obstacle {
 	if l.mu.lead == nil || len(q.ops) == 0 {
 		return mustWait
 	}
-	l.mu.gather.proxy = true
 	return &obstacle{kind: obstacleFull, lead: l.begin(l.take(), want{seq: nothing})}
 }
 

@@ -9,7 +9,8 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/tail"
 )
 
-// This file drops records at the back: TruncateBack and Reset.
+// This file drops records at the back: TruncateBack and Reset. Each is an append of a Batch, so it has a position, and may
+// be lost like any other. The tail writes it as the opening of a new segment, which says where the log before it ends.
 
 // backEnd is where the log ends after a TruncateBack. It is read before the TruncateBack is queued.
 // So a read error fails that call alone, and no other append.
@@ -27,7 +28,7 @@ type reset struct {
 // admitBack is the part of admit for an append that drops the records above back. It returns nil
 // once end is known. Requires mu.
 func (l *Line) admitBack(back LSN, end *backEnd) (*obstacle, error) {
-	if first := l.firstReserved(); back < first-1 {
+	if first := l.mu.retention.firstPlanned(l.front()); back < first-1 {
 		if back+1 < l.chain.First.Load() {
 			return nil, chain.Below(back, first)
 		}
@@ -35,7 +36,7 @@ func (l *Line) admitBack(back LSN, end *backEnd) (*obstacle, error) {
 		if !l.isDecided(l.mu.reset.seq) {
 			return &obstacle{kind: obstacleAppend, seq: l.mu.reset.seq}, nil
 		}
-		if len(l.mu.fronts) > 0 {
+		if l.mu.retention.truncates() {
 			return mustWait, nil
 		}
 		return nil, chain.Below(back, first)

@@ -1,6 +1,6 @@
 // Package commit is group commit: one goroutine writes and syncs the appends of many.
 //
-// No goroutine is there only to write. Each append gets a position in the stream of appends. If
+// No goroutine is there only to write. Each append gets a position, and enters the queue. If
 // nobody leads, the committer takes the lead. It writes all appends in the queue, syncs once, wakes
 // the callers whose outcome is now known, and passes the lead to the oldest caller that still
 // waits. If more committers are expected soon, the lead stays free for a moment: see gather.go.
@@ -12,11 +12,45 @@
 //	settles: 7 is durable;             wakes with the lead
 //	passes the lead to B; returns      takes the queue: [8]
 //
-// The lead is a value, and there is one. It has the [tail.Tail], which writes the log. A goroutine
-// gets it from the [Line], or is woken with it, and gives it back when it settles.
-//
 // A committer locks the Line once, to queue its append and to start waiting. It is woken with the
 // outcome and needs no lock to return. So committers that are woken together do not queue up for
-// the lock. Most of them are woken by one call (riders.go), and hash their records outside the
-// lock (record.go).
+// the lock. The comment of [Line] has the states of an append, and the invariants.
+//
+// # Words
+//
+//	append     one record or one batch. TruncateBack and Reset are appends too. In package tail it is an op
+//	position   the number of an append, seq in the code. Unlike an LSN, it is never given twice
+//	draft      the frame of a record before the leader has given it a place in a segment
+//	queue      the appends that no leader has taken
+//	lead       the right to write the log. There is one. The goroutine that has it is the leader
+//	turn       one use of the lead: it begins, writes and syncs, and settles
+//	committer  a caller that waits for its append
+//	waiter     a parked caller that can be woken with the lead, or leave
+//	rider      a parked committer that can do neither, and is woken with all others of its queue
+//	flusher    the goroutine that leads if no caller does
+//	loss       appends that were queued and could not be written. The log goes on
+//	failure    a write or a sync that has failed. The log has ended
+//	stall      the time after a loss, in which an append must find space before it is queued
+//	relaxed    SyncInterval or SyncNone: Append returns after the write, and syncs run in the background
+//
+// # Files
+//
+// An append passes through these, in this order:
+//
+//	entry.go    what the caller appends
+//	order.go    gives it a position and LSNs; queue.go has the memory; record.go is the short path of a rider
+//	admit.go    whether it may enter the queue; backlog.go and stall.go say why not; cancel.go ends such a wait
+//	turn.go     who leads and who waits; gather.go says when the lead stays free; flusher.go leads for absent callers
+//	waiters.go  the waiters; riders.go and gate.go have the riders
+//	settle.go   ends a turn: notes what is durable, lost or failed, wakes the callers, and passes the lead on
+//	status.go   the outcome of an append; losses.go remembers the lost ones
+//	wait.go     waits for an earlier AppendAsync; begun.go does so for a caller that waits at once
+//
+// The other calls:
+//
+//	sync.go     Sync, Flush and Close
+//	back.go     TruncateBack and Reset
+//	front.go    TruncateFront and Hold; retention.go has their rules
+//	upkeep.go   Rotate, Reclaim and the others that change only files
+//	find.go     reads a record that is not visible yet
 package commit

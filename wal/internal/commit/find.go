@@ -45,7 +45,7 @@ func (l *Line) Find(lsn LSN, dst []byte) ([]byte, Found, error) {
 
 // accepted returns an error unless the log has record lsn, or is going to. Requires mu.
 func (l *Line) accepted(lsn LSN) error {
-	first := l.firstAccepted()
+	first := l.front().accepted
 	switch {
 	case l.mu.closed:
 		return ErrClosed

@@ -224,11 +224,10 @@ func (l *Line) flushDue() {
 	}
 	idle := l.isIdle()
 	front := idle && l.mu.due.front
-	l.mu.gather.proxy = true
 	t := l.begin(l.take(), want{seq: nothing, durable: front && l.Relaxed})
 	l.mu.Unlock()
 	spin.GrowStack()
-	t.cut = t.Write()
+	t.loss = t.Write()
 	if front && !l.Relaxed {
 		t.Sync()
 	}
@@ -250,8 +249,7 @@ func (l *Line) beginRest() *lead {
 	l.mu.queue, l.mu.spare = queue{}, queue{}
 	l.mu.queue.clear()
 	l.mu.waiters.forget()
-	l.mu.gather.proxy = true
 	t := l.take()
-	t.beginOther(turn{})
+	t.beginOther()
 	return t
 }

@@ -9,7 +9,7 @@ import (
 //
 // The committers that a turn released often append again at once. If the first of them led
 // immediately, the others would miss its fsync. The committers would split into two groups
-// that take turns: half of them per fsync, at twice the latency. Other logs do that. Here
+// that alternate: half of them per fsync, at twice the latency. Other logs do that. Here
 // the last expected committer leads:
 //
 //	committer A                          committer B
@@ -23,9 +23,8 @@ import (
 //
 // All of it is under Line.mu.
 type gather struct {
-	off   bool // no committer waits for others
-	proxy bool // the leader is not a committer: it leads for others, or for a Sync
-	left  int  // committers that the last turn released or left waiting
+	off  bool // no committer waits for others
+	left int  // committers that the last turn released or left waiting
 
 	// expected is how many committers must wait before one of them leads. It rises to left,
 	// and falls when fewer committers come. After gatherProof complete waits, one miss alone
@@ -112,6 +111,9 @@ func (g *gather) begin() {
 	g.since, g.half, g.over, g.used = time.Now(), 0, false, true
 }
 
+// stop notes that the lead no longer stays free: a waiter or the flusher leads next.
+func (g *gather) stop() { g.over = true }
+
 // waits reports whether committers wait for more of them.
 func (g *gather) waits() bool {
 	return !g.since.IsZero() && !g.over
@@ -137,8 +139,8 @@ func running(n int) time.Duration {
 }
 
 // end ends the current wait, if any: a leader takes the queue, and n others wait.
-func (g *gather) end(n int) {
-	if !g.proxy {
+func (g *gather) end(by leader, n int) {
+	if by == committer {
 		n++
 	}
 	if !g.since.IsZero() {
@@ -222,11 +224,11 @@ func (g *gather) mostCredit() time.Duration {
 
 // settle updates expected after a turn that released that many waiters. n others wait.
 // syncs has the durations of its fsyncs.
-func (g *gather) settle(released, n int, syncs []time.Duration) {
-	if g.left = released + n; !g.proxy {
+func (g *gather) settle(by leader, released, n int, syncs []time.Duration) {
+	g.left = released + n
+	if by == committer {
 		g.left++
 	}
-	g.proxy = false
 	g.overlaps = max(g.overlaps-1, 0)
 	if g.above++; g.left <= g.expected {
 		g.above = 0

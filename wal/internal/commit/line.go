@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/spin"
@@ -58,8 +57,52 @@ type Events struct {
 	Turn func(tail.Counts, time.Duration)
 }
 
-// Line queues the appends of a log, and has one of the callers write them for all. Its methods are
-// safe for concurrent use.
+// Line puts the appends of a log into one order, and has one of their callers write them for all. Its methods are safe for
+// concurrent use.
+//
+// # The states of an append
+//
+//			waiting ──> queued ──> taken ──> written ──> durable
+//			   │          │          │          │
+//			refused      lost    lost, or    unknown
+//			                      unknown
+//
+//		  - Waiting: the append has no LSN yet. It waits for room in the queue (backlog), for space on the disk (stall), or for
+//		    an append that its truncation depends on. An error here concerns no other append. See admit.go.
+//		  - Queued: it has its position and its LSNs, and the queue has a copy of it. Its caller can no longer take it back.
+//		  - Taken: a leader has taken the whole queue, and writes it without the lock. New appends fill the next queue.
+//		  - Written: the operating system has it. In a relaxed log, readers see it, and Append returns.
+//		  - Durable: a sync has covered it. This is the commit point. In any other log, readers see it now, and Append returns.
+//		  - Lost: the disk was full, or no segment could be made. The append and all later ones are not in the log, and new
+//		    appends get their LSNs. The log goes on. See losses.go. If the tail cannot clear a part that it has written, as on
+//	    a full copy-on-write file system, the callers get ErrUnknownOutcome.
+//		  - Unknown: a write or a sync has failed, and so has the log, until it is opened again. The appends that were passed to
+//		    a write and are not durable may be in the log. Later ones are certainly not.
+//
+// An append does not store its state. Line.outcome finds it from its position.
+//
+// # Invariants
+//
+//   - Positions only rise, and none is given twice. LSNs are given again after a loss, a TruncateBack and a Reset. So a
+//     caller waits for a position, and never for an LSN.
+//   - synced <= written <= taken <= seq. These move past lost appends too, so a loss counts first.
+//   - The files have the appends in the order of their positions. Since a loss takes all later appends, LSNs have no gap.
+//   - There is one lead. Only the goroutine that has it calls the Tail.
+//   - No goroutine calls the file system while it holds mu. So a slow disk keeps no append from being queued.
+//   - Each turn ends in settle, also after an error. settle wakes each caller whose outcome is known. If work is left, it
+//     gives the lead to a waiter or wakes the flusher, unless the timer of a gather runs. This guarantees that no caller
+//     waits for ever.
+//   - A failure stays. The log writes nothing after it, and never repeats a failed sync.
+//
+// # Why there are waiters and riders
+//
+// A goroutine that only writes would cost a lone committer two wake-ups for each append. So a caller leads, and any caller
+// that waits may be needed for that. A waiter can be woken with the lead, and can leave when its context ends. For that it
+// has a channel and a place in a list, and settle visits it under the lock.
+//
+// With hundreds of committers, these visits and wake-ups limit the rate. But a queue needs only one caller that can lead. So
+// its first committer becomes a waiter, and the later ones become riders: they are counted, park at one gate, and are woken
+// by one call. A caller whose context can end is always a waiter, and so is each caller of a relaxed log. See riders.go.
 type Line struct {
 	// Set by New, then read-only.
 	Config
@@ -68,7 +111,6 @@ type Line struct {
 	syncer *tail.Syncer
 	edge   *tail.Edge // its lock comes after mu
 
-	// No goroutine calls the file system while it holds the lock.
 	mu struct {
 		spin.Mutex
 
@@ -84,7 +126,7 @@ type Line struct {
 		notice     *waiter // the newest one that Done has made
 		gather     gather
 
-		// The stream of appends. synced <= written <= taken <= seq.
+		// How far the appends have come.
 		spare   queue     // memory for the next queue; empty while a leader uses it
 		turn    []tail.Op // appends that the leader writes now; nobody changes them
 		turnBuf []byte    // their drafts, which the leader changes: see tail.Edge
@@ -96,26 +138,18 @@ type Line struct {
 		reset   reset     // the newest one
 		rewound uint64    // position of the newest TruncateBack or Reset
 
-		// Appends that were not written.
-		cuts       []cut  // the newest MaxCuts, oldest first
-		forgotten  uint64 // appends up to here may belong to a cut that is no longer in cuts
-		stall      stall
-		noSpace    uint64     // counts the turns that found no space
-		logged     error      // the cause of the refusals, as it was logged; nil: appends succeed
-		lost       error      // a loss that Wait or Sync must report before the log takes appends
-		unreported unreported // the lost appends that a Sync must report
-		failed     error      // wraps ErrFailed; nil: the log has not failed
-		unknown    uint64     // with failed: the outcome of appends from synced to here is unknown
-		closed     bool
+		// Why the log takes no appends.
+		stall   stall
+		losses  losses
+		failed  error  // wraps ErrFailed; nil: the log has not failed
+		unknown uint64 // with failed: the outcome of appends from synced to here is unknown
+		closed  bool
 
-		holds  map[*Hold]bool
-		fronts []*frontTruncation // the TruncateFronts that have not returned, oldest first
-
-		due due // what the flusher must do
+		retention retention
+		due       due // what the flusher must do
 	}
 	room    sync.Cond // on mu: an append that waits for room, or a truncation, may go on
 	flusher flusher
-	allCuts atomic.Uint64 // written under mu
 }
 
 // New returns the Line of a log that t writes and ch shows to readers. It starts a goroutine, which
@@ -127,7 +161,6 @@ func New(c Config, ch *chain.Chain, t *tail.Tail) *Line {
 	l.mu.next = ch.Last.Load() + 1
 	l.mu.due.note(l.mu.lead, t.State()) // a recovery may have written, and FRONT must name its segment
 	c.Events.Turn(t.TakeCounts(), -1)
-	l.mu.holds = map[*Hold]bool{}
 	l.mu.queue.clear()
 	l.mu.spare.clear()
 	l.mu.gather = gather{off: c.NoGather || c.Relaxed, credit: gatherCredit}

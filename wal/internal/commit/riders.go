@@ -55,10 +55,10 @@ func (l *Line) awaitRiders() {
 	}
 }
 
-// releaseRiders adds the riders of a turn to wakes. taken is the position of its last append. After a cut or
+// releaseRiders adds the riders of a turn to wakes. taken is the position of its last append. After a loss or
 // a failure the log has dropped the queue, so its riders are released too. Requires mu.
 func (l *Line) releaseRiders(t *lead, taken uint64, wakes *wakeList) {
-	if t.cut == nil && l.mu.failed == nil && taken <= l.mu.synced {
+	if t.loss == nil && l.mu.failed == nil && taken <= l.mu.synced {
 		wakes.turn = l.release(&l.mu.turnRiders, nil)
 		return
 	}

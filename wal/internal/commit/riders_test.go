@@ -39,9 +39,9 @@ func TestQueueIsNotUsedWhileARiderWritesToIt(t *testing.T) {
 		"find":     func(l *Line, _ *lead) { _, _, _ = l.Find(1, nil) },
 		"position": locked(func(l *Line, _ *lead) { _, _ = l.position(2) }),
 		"growth":   locked(func(l *Line, _ *lead) { l.push(Entry{Data: make([]byte, 1000)}, nil, true) }),
-		"cut": locked(func(l *Line, turn *lead) {
-			turn.cut = &tail.Cut{From: 1, Err: tail.ErrNotReady, Outcome: tail.ErrNotReady}
-			l.dropCut(turn, turn.State())
+		"loss": locked(func(l *Line, turn *lead) {
+			turn.loss = &tail.Loss{From: 1, Err: tail.ErrNotReady, Outcome: tail.ErrNotReady}
+			l.dropLost(turn, turn.State())
 		}),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -57,8 +57,8 @@ func TestQueueIsNotUsedWhileARiderWritesToIt(t *testing.T) {
 				go arrive()
 				synctest.Wait()
 				<-used
-				if turn.cut == nil {
-					turn.cut = turn.Write()
+				if turn.loss == nil {
+					turn.loss = turn.Write()
 				}
 				l.settle(turn, want{seq: nothing})
 				require.Zero(t, early, "it did not wait for the rider")

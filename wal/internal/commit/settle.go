@@ -23,11 +23,11 @@ func (l *Line) settle(t *lead, w want) step {
 // conclude is the part of settle that requires mu. It returns the callers to wake.
 func (l *Line) conclude(t *lead, w want) (wakeList, step) {
 	now, counts := t.State(), t.TakeCounts()
-	taken := l.mu.taken // a cut moves it
+	taken := l.mu.taken // a loss moves it
 	l.noteTurn(t, now, counts)
 	wakes := l.removeDecided()
 	l.releaseRiders(t, taken, &wakes)
-	l.mu.gather.settle(wakes.len+wakes.turn.n+wakes.queue.n, l.mu.waiters.durable, counts.Syncs)
+	l.mu.gather.settle(t.leader, wakes.len+wakes.turn.n+wakes.queue.n, l.mu.waiters.durable, counts.Syncs)
 	l.room.Broadcast()
 	if l.Relaxed && l.mu.failed == nil && (t.durable || now.Behind || l.syncWanted()) {
 		l.mu.syncing = t.StartSync()
@@ -49,17 +49,17 @@ func (l *Line) noteTurn(t *lead, now tail.State, counts tail.Counts) {
 	if now.Failed != nil && l.mu.failed == nil {
 		l.fail(t, now)
 	}
-	if t.cut != nil {
-		l.dropCut(t, now)
+	if t.loss != nil {
+		l.dropLost(t, now)
 	}
-	if now.Failed != nil || t.cut != nil {
+	if now.Failed != nil || t.loss != nil {
 		l.chain.News.Fire()
 	}
 	if t.searched > 0 && now.Failed == nil {
 		l.mu.stall.noteSearch(t.searched, t.noSpace)
 	}
-	if errors.Is(t.noSpace, tail.ErrNoSpace) || t.cut != nil && errors.Is(t.cut.Err, tail.ErrNoSpace) {
-		l.mu.noSpace++
+	if errors.Is(t.noSpace, tail.ErrNoSpace) || t.loss != nil && errors.Is(t.loss.Err, tail.ErrNoSpace) {
+		l.mu.stall.fullTurns++
 	}
 	l.logStall(t, now, counts)
 	l.Events.Turn(counts, l.longestWait(t, now))
@@ -119,7 +119,7 @@ func (l *wakeList) wake() {
 // longestWait returns how long the first caller has waited for the turn t. It returns -1 if no
 // caller waited, or an append of the turn failed. Requires mu.
 func (l *Line) longestWait(t *lead, now tail.State) time.Duration {
-	if t.waited.IsZero() || now.Failed != nil || t.cut != nil || !t.Work.Sync && !l.Relaxed {
+	if t.waited.IsZero() || now.Failed != nil || t.loss != nil || !t.Work.Sync && !l.Relaxed {
 		return -1
 	}
 	return l.mu.due.turned.Sub(t.waited)
@@ -137,37 +137,22 @@ func (l *Line) fail(t *lead, now tail.State) {
 	t.Refuse(fmt.Errorf("%w: %w", tail.ErrUnknownOutcome, l.mu.failed))
 }
 
-// dropCut drops the appends that the turn t could not write, and the whole queue, since its LSNs
+// dropLost drops the appends that the turn t could not write, and the whole queue, since its LSNs
 // follow theirs. New appends get these LSNs again. Requires mu.
-func (l *Line) dropCut(t *lead, now tail.State) {
-	l.allCuts.Add(1)
+func (l *Line) dropLost(t *lead, now tail.State) {
 	l.awaitRiders()
-	for _, ops := range [][]tail.Op{t.Work.Ops, l.mu.queue.ops} {
-		for _, o := range ops {
-			if o.Seq >= t.cut.From && !o.Waits {
-				l.mu.lost = t.cut.Err
-				l.mu.unreported.add(o.Seq, t.cut.Outcome)
-			}
-		}
-	}
+	l.mu.losses.add(t.loss, l.mu.seq, t.Work.Ops, l.mu.queue.ops)
 	for w := l.mu.waiters.head; w != nil; w = w.next {
-		if w.from != 0 && w.from < t.cut.From { // its appends before the cut may not be durable yet
-			w.seq = min(w.seq, t.cut.From-1)
+		if w.from != 0 && w.from < t.loss.From { // its appends before the loss may not be durable yet
+			w.seq = min(w.seq, t.loss.From-1)
 		}
-	}
-	if len(l.mu.cuts) == MaxCuts {
-		l.mu.forgotten = l.mu.cuts[0].to - 1
-		l.mu.cuts = append(l.mu.cuts[:0], l.mu.cuts[1:]...)
-	}
-	if t.cut.From <= l.mu.seq {
-		l.mu.cuts = append(l.mu.cuts, cut{from: t.cut.From, to: l.mu.seq + 1, err: t.cut.Outcome})
 	}
 	l.mu.queue.clear()
 	l.mu.taken = l.mu.seq // no turn will write the dropped appends
-	l.mu.next, l.mu.reset = now.Last+1, reset{now.Reset, now.ResetTo}
+	l.mu.next = now.Last + 1
+	l.mu.reset = reset{now.Reset, now.ResetTo}
 	if now.Ended { // otherwise a truncation has failed, and the active segment still has its space
-		l.mu.stall.partly = false // that was about the segment that has ended
-		l.mu.stall.noteMiss(t.cut.Size, t.cut.Err)
+		l.mu.stall.noteEnded(t.loss.Size, t.loss.Err)
 	}
 }
 
@@ -183,7 +168,7 @@ func (l *Line) passLead() {
 // must wake it. If there is none, nextLeader wakes the flusher and returns nil. In both cases
 // committers stop waiting for others. Requires mu, and that nobody leads.
 func (l *Line) nextLeader() *waiter {
-	l.mu.gather.over = true
+	l.mu.gather.stop()
 	for w := l.mu.waiters.head; w != nil; w = w.next {
 		if !w.passive && !l.isSyncing(w.want) {
 			l.mu.waiters.remove(w)

@@ -14,6 +14,9 @@ type stall struct {
 	size   int64  // bytes of the last append that found no space; with partly: of the smallest one
 	partly bool   // a smaller append has found space: only appends of at least size bytes stall
 	misses uint64 // counts the appends that found no space
+
+	fullTurns uint64 // counts the turns that found no space
+	logged    error  // the cause of the refusals, as it was logged; nil: appends succeed
 }
 
 // stops reports whether an append of size bytes must find space first. One of 0 bytes needs none.
@@ -33,7 +36,10 @@ func (s *stall) ofAll() error {
 func (s *stall) noteSearch(size int64, err error) {
 	if err != nil {
 		s.noteMiss(size, err)
-	} else if s.partly = size < s.size; !s.partly {
+		return
+	}
+	s.partly = size < s.size
+	if !s.partly {
 		s.err = nil
 	}
 }
@@ -47,6 +53,13 @@ func (s *stall) noteMiss(size int64, err error) {
 	s.misses++
 }
 
+// noteEnded is noteMiss for an append whose failure has ended the active segment. The room in that segment no longer helps
+// smaller appends.
+func (s *stall) noteEnded(size int64, err error) {
+	s.partly = false
+	s.noteMiss(size, err)
+}
+
 // findSpace makes a segment ready that has room for an append of size bytes. misses is stall.misses
 // from when the caller found that it needs one. If findSpace returns nil, the caller calls admit
 // again.
@@ -58,7 +71,8 @@ func (l *Line) findSpace(ctx context.Context, size int64, misses uint64) error {
 		case s.misses != misses && !s.partly && size >= s.size: // another append has just found no space
 			return s.err
 		}
-		t.beginOther(turn{searched: size})
+		t.beginOther()
+		t.searched = size
 		return nil
 	})
 	if err == errChanged {
@@ -87,17 +101,20 @@ var errChanged = errors.New("commit: the stall has changed")
 // logStall logs and reports when the log begins to refuse appends, and when it writes them again.
 // It does not log each refused append. Requires mu.
 func (l *Line) logStall(t *lead, now tail.State, c tail.Counts) {
-	err, was, news := t.noSpace, l.mu.logged, false
-	if t.cut != nil {
-		err, news = t.cut.Err, true
+	err := t.noSpace
+	if t.loss != nil {
+		err = t.loss.Err
 	}
+	was := l.mu.stall.logged
+	news := t.loss != nil
 	switch {
 	case err != nil && l.mu.stall.ofAll() != nil && (was == nil || errors.Is(was, tail.ErrNoSpace) != errors.Is(err, tail.ErrNoSpace)):
-		l.mu.logged, news = err, true
+		l.mu.stall.logged = err
+		news = true
 		l.Logger.Error("wal: appends are refused until one can be written again",
 			"dir", l.Path, "last", now.Last, "err", err)
 	case err == nil && was != nil && l.writesAgain(now, c):
-		l.mu.logged = nil
+		l.mu.stall.logged = nil
 		l.Logger.Info("wal: appends are written again", "dir", l.Path, "last", now.Last)
 	}
 	if news && errors.Is(err, tail.ErrNoSpace) {

@@ -10,22 +10,18 @@ import (
 
 // This file says what has become of an append, and of the log.
 
-// Cuts counts the times that the log has dropped appends that it could not write. It rises before others get their LSNs.
-func (l *Line) Cuts() uint64 { return l.allCuts.Load() }
+// Losses counts the times that the log has dropped appends that it could not write. It rises before others get their LSNs.
+func (l *Line) Losses() uint64 { return l.mu.losses.count.Load() }
 
 // outcome reports whether the outcome that w needs is known, and returns it. Requires mu.
 func (l *Line) outcome(w want) (known bool, err error) {
 	if w.seq == nothing || w.seq == leadOnly {
 		return w.seq == nothing, nil
 	}
-	for _, c := range l.mu.cuts {
-		if c.from <= w.seq && w.seq < c.to {
-			return true, c.err
-		}
+	if err := l.mu.losses.outcome(w.seq); err != nil { // first, since synced passes lost appends
+		return true, err
 	}
 	switch {
-	case w.seq <= l.mu.forgotten:
-		return true, fmt.Errorf("%w: too many appends have failed since", tail.ErrUnknownOutcome)
 	case w.seq <= l.mu.synced, !w.durable && w.seq <= l.mu.written:
 		return true, nil
 	case l.mu.failed == nil:
@@ -41,7 +37,7 @@ func (l *Line) refusal() error {
 	if err := l.ended(); err != nil {
 		return err
 	}
-	return l.mu.lost
+	return l.mu.losses.refusal
 }
 
 // ended returns ErrClosed, the failure of the log, or nil. Requires mu.
@@ -103,6 +99,6 @@ func (l *Line) Status() Status {
 	if n := len(l.mu.turn); n > 0 {
 		queued += l.mu.turn[n-1].End - segment.GroupHeaderSize
 	}
-	return Status{queued, len(l.mu.holds), l.mu.noSpace, cap(l.mu.queue.buf) + cap(l.mu.spare.buf),
+	return Status{queued, len(l.mu.retention.holds), l.mu.stall.fullTurns, cap(l.mu.queue.buf) + cap(l.mu.spare.buf),
 		l.mu.due.turned, l.mu.due.armed.IsZero()}
 }

@@ -15,7 +15,9 @@ import (
 // appends again. An error that wraps ErrFailed or ErrClosed stays.
 func (l *Line) Sync() error {
 	l.mu.Lock()
-	before, w, ended := l.mu.unreported.losses, want{seq: l.mu.seq, durable: true}, l.ended() != nil
+	before := l.mu.losses.unawaited
+	w := want{seq: l.mu.seq, durable: true}
+	ended := l.ended() != nil
 	l.mu.Unlock()
 	var err error
 	if l.Relaxed && !ended { // otherwise lead syncs, or returns why it cannot
@@ -29,8 +31,8 @@ func (l *Line) Sync() error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.lost = nil
-	switch lost := l.mu.unreported.take(before); {
+	lost := l.mu.losses.reportAll(before)
+	switch {
 	case lost == nil:
 		return err
 	case errors.Is(err, ErrFailed):
@@ -41,7 +43,7 @@ func (l *Line) Sync() error {
 }
 
 // syncOf returns the error of a Sync that has waited for the newest append, whose outcome is err.
-// If only that append was lost, syncOf returns nil, since unreported has the error.
+// If only that append was lost, syncOf returns nil, since losses has the error.
 func syncOf(err error) error {
 	switch {
 	case !errors.Is(err, ErrFailed):
@@ -68,15 +70,14 @@ func (l *Line) Close() error {
 	l.mu.Unlock()
 	l.supply.End()
 	t, _ := l.acquire(context.Background(), func(t *lead) error { l.begin(t, want{seq: nothing, durable: true}); return nil })
-	t.cut = t.Write()
+	t.loss = t.Write()
 	t.Finish()
 	l.settle(t, want{seq: nothing})
 	l.flusher.end(l)
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	lost := l.mu.unreported.take(l.mu.unreported.losses)
-	l.mu.lost = nil
+	lost := l.mu.losses.reportAll(l.mu.losses.unawaited)
 	if l.mu.failed != nil {
 		return l.mu.failed
 	}

@@ -21,13 +21,22 @@ type lead struct {
 
 // turn is what one goroutine does with the lead.
 type turn struct {
-	cut     *tail.Cut // the appends that were not written; nil: all were written
-	waited  time.Time // when the first caller began to wait for an append; zero: none waits
-	durable bool      // the appends are to be synced at once
+	leader  leader
+	loss    *tail.Loss // the appends that were not written; nil: all were written
+	waited  time.Time  // when the first caller began to wait for an append; zero: none waits
+	durable bool       // the appends are to be synced at once
 
 	searched int64 // the turn looked for space for an append of this many bytes; 0: it did not look
 	noSpace  error // with searched: why it found none, or nil
 }
+
+// leader says for whom a goroutine leads.
+type leader uint8
+
+const (
+	proxy     leader = iota // for others, or for a call that is no append
+	committer               // for an append that it waits for
+)
 
 // step is what a caller does next. It writes if it has the lead, waits if there is a waiter or a gate,
 // and otherwise returns err.
@@ -43,7 +52,7 @@ func (l *Line) await(ctx context.Context, w want, s step) error {
 	for {
 		switch {
 		case s.lead != nil:
-			s.lead.cut = s.lead.Write()
+			s.lead.loss = s.lead.Write()
 			s = l.settle(s.lead, w)
 		case s.waiter != nil:
 			t, err := l.park(ctx, s.waiter)
@@ -131,9 +140,7 @@ func (l *Line) acquire(ctx context.Context, begin func(*lead) error) (*lead, err
 			return nil, ctx.Err()
 		}
 	}
-	l.mu.gather.proxy = true
 	if err := begin(t); err != nil {
-		l.mu.gather.proxy = false
 		l.mu.lead = t
 		l.passLead()
 		return nil, err
@@ -160,8 +167,8 @@ func (l *Line) leadAfter(seq uint64, f func(*tail.Tail) error) error {
 			return err
 		}
 		if !l.Relaxed && seq <= l.mu.synced {
-			t.beginOther(turn{})
-			l.mu.gather.end(l.mu.waiters.durable)
+			t.beginOther()
+			l.mu.gather.end(t.leader, l.mu.waiters.durable)
 			return nil
 		}
 		l.begin(t, want{seq: nothing, durable: !l.Relaxed})
@@ -170,7 +177,7 @@ func (l *Line) leadAfter(seq uint64, f func(*tail.Tail) error) error {
 	if err != nil {
 		return err
 	}
-	if t.cut = t.Write(); t.Failed() == nil {
+	if t.loss = t.Write(); t.Failed() == nil {
 		err = f(t.Tail)
 	}
 	failed := t.Failed() != nil
@@ -213,17 +220,24 @@ func (l *Line) take() *lead {
 func (l *Line) begin(t *lead, w want) *lead {
 	l.awaitRiders()
 	q := &l.mu.queue
-	t.turn = turn{waited: q.waited, durable: w.durable || l.syncWanted()}
+	t.turn = turn{leader: committer, waited: q.waited, durable: w.durable || l.syncWanted()}
+	if w.seq == nothing {
+		t.leader = proxy
+	}
 	t.Work = tail.Work{Buf: q.buf, Ops: q.ops, Sync: t.durable && !l.Relaxed}
-	l.mu.taken, l.mu.turn = l.mu.seq, q.ops
+	l.mu.taken = l.mu.seq
+	l.mu.turn = q.ops
 	l.mu.turnBuf = q.buf
 	l.mu.turnRiders, l.mu.riders = l.mu.riders, l.mu.turnRiders
 	*q, l.mu.spare = l.mu.spare, queue{}
 	q.clear()
-	l.mu.gather.end(l.mu.waiters.durable)
+	l.mu.gather.end(t.leader, l.mu.waiters.durable)
 	l.room.Broadcast()
 	return t
 }
 
 // beginOther begins a turn that writes no appends.
-func (t *lead) beginOther(u turn) { t.turn, t.Work = u, tail.Work{} }
+func (t *lead) beginOther() {
+	t.turn = turn{leader: proxy}
+	t.Work = tail.Work{}
+}

@@ -28,10 +28,7 @@ func (l *Line) Wait(ctx context.Context, seq uint64) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.unreported.remove(seq)
-	if cuts := l.mu.cuts; len(cuts) > 0 && seq >= cuts[len(cuts)-1].from {
-		l.mu.lost = nil
-	}
+	l.mu.losses.reported(seq)
 	return err
 }
 

@@ -72,7 +72,7 @@ func (l *Log) Ended() error { return l.line.Ended() }
 // Losses counts the times that the log has dropped appends that it could not write. The count rises before any other append
 // gets one of their LSNs. So if it is the same as before an append, the record at that LSN is still that of the append.
 // Losses takes no lock. It requires a writable log.
-func (l *Log) Losses() uint64 { return l.line.Cuts() }
+func (l *Log) Losses() uint64 { return l.line.Losses() }
 
 // MayHaveLost reports whether the log may lack an append that it has accepted. next is the LSN after the newest one. The
 // caller must be the only one that appends. MayHaveLost does not wait for the disk. It requires a writable log.

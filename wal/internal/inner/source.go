@@ -59,7 +59,7 @@ func (s *Source) Release(id uint64) error {
 		return nil
 	}
 	defer s.holds.Released()
-	return s.line.Sweep()
+	return s.line.Upkeep().Sweep()
 }
 
 // Close lets the log drop the segments that the copy lacks. An owner truncates its log by itself, also while it closes. So
@@ -74,7 +74,7 @@ func (s *Source) Close(grace time.Duration) {
 	time.AfterFunc(grace, func() {
 		s.endHold()
 		if s.chain.First.Load() != first { // completes the truncations of that time
-			_ = s.line.Sweep() // the log may be closed; otherwise its next truncation tries again
+			_ = s.line.Upkeep().Sweep() // the log may be closed; otherwise its next truncation tries again
 		}
 	})
 }

@@ -14,7 +14,7 @@ import (
 // The owner needs no record before first. If a hold keeps such records in the newest segment, Reclaim still ends that.
 func (l *Log) Reclaim(first segment.LSN) error {
 	defer l.holds.Released()
-	return l.line.Reclaim(first)
+	return l.line.Upkeep().Reclaim(first)
 }
 
 // Gain says what the log could give back if it began with a certain record.
@@ -50,7 +50,7 @@ func (l *Log) GainAt(first segment.LSN) (g Gain) {
 	if newest.MayBeginBefore(first) {
 		g.Newest = newest.End.Load()
 	}
-	if l.line.IsLarge(newest.Room()) {
+	if l.line.Upkeep().IsLarge(newest.Room()) {
 		g.Newest = max(g.Newest, newest.Room())
 	}
 	return g
@@ -90,4 +90,4 @@ func (l *Log) SizeFrom(lsn segment.LSN) (s Size, err error) {
 
 // WithRoom calls f, which needs space beside the log. If the disk is full, WithRoom deletes the files that the log has dropped
 // or would reuse, and calls f again. Appends wait meanwhile. If the log has ended, WithRoom returns that without a call.
-func (l *Log) WithRoom(f func() error) error { return l.line.WithRoom(f) }
+func (l *Log) WithRoom(f func() error) error { return l.line.Upkeep().WithRoom(f) }

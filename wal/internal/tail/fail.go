@@ -18,8 +18,8 @@ var (
 	ErrUnknownOutcome = errors.New("wal: outcome unknown")
 )
 
-// Cut says which ops were given up: the one at From, and all that are ordered after it.
-type Cut struct {
+// Loss says which ops were given up: the one at From, and all that are ordered after it.
+type Loss struct {
 	From    uint64 // position of the op that could not be written
 	Size    int64  // of its frames, in bytes
 	Err     error  // ErrNoSpace or ErrNotReady, with the cause
@@ -43,7 +43,7 @@ func (t *Tail) classify(err error) error {
 
 // writeFailed handles err, with which the op at index at could not be written. The drafts of that
 // op begin at start in the turn's buffer. If again is true, the caller writes the op once more.
-// Otherwise cut says what was given up or, with cut nil, the Tail has failed.
+// Otherwise loss says what was given up or, with loss nil, the Tail has failed.
 //
 // A full disk does not end the log. writeFailed clears the file after the last whole group, and
 // syncs it, before any append returns. This guarantees that the groups before are durable, and that
@@ -56,7 +56,7 @@ func (t *Tail) classify(err error) error {
 // A write may find no space while files are being removed. Then writeFailed waits for their space
 // and returns again, once in a turn. If the space could not be reserved, package supply has waited
 // already.
-func (t *Tail) writeFailed(work *Work, at, start int, err error) (cut *Cut, again bool) {
+func (t *Tail) writeFailed(work *Work, at, start int, err error) (loss *Loss, again bool) {
 	o := &work.Ops[at]
 	if supply.IsFatal(err) {
 		t.failed = err
@@ -80,11 +80,11 @@ func (t *Tail) writeFailed(work *Work, at, start int, err error) (cut *Cut, agai
 		segment.Redraft(work.Buf[start:work.Ops[len(work.Ops)-1].End])
 		return nil, true
 	}
-	cut = &Cut{From: o.Seq, Size: int64(o.End - start), Err: t.classify(err)}
-	if cut.Outcome = cut.Err; unsure {
-		cut.Outcome = fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
+	loss = &Loss{From: o.Seq, Size: int64(o.End - start), Err: t.classify(err)}
+	if loss.Outcome = loss.Err; unsure {
+		loss.Outcome = fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	}
-	return cut, false
+	return loss, false
 }
 
 // endActive clears the active segment after its last whole group, and ends the segment. cause is

@@ -44,9 +44,9 @@ const (
 )
 
 // Write writes the ops of Work, and syncs them if Work.Sync. If the disk was full or a file could
-// not be made, Write returns a Cut. After any other error the Tail has failed, and Write returns
+// not be made, Write returns a Loss. After any other error the Tail has failed, and Write returns
 // nil: see [Tail.State].
-func (t *Tail) Write() *Cut {
+func (t *Tail) Write() *Loss {
 	work := &t.Work
 	if t.failed == nil && t.syncer.Finished() {
 		t.failed = t.join()
@@ -60,8 +60,8 @@ func (t *Tail) Write() *Cut {
 	for done := 0; done < len(work.Ops); {
 		n, err := t.writeGroup(work, start, work.Ops[done:])
 		if err != nil {
-			if cut, again := t.writeFailed(work, done, start, err); !again {
-				return cut
+			if loss, again := t.writeFailed(work, done, start, err); !again {
+				return loss
 			}
 			continue
 		}
