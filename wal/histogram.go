@@ -61,7 +61,8 @@ func (h Histogram) Quantile(q float64) time.Duration {
 	rank := uint64(math.Ceil(min(max(q, 0), 1) * float64(h.Count)))
 	var n uint64
 	for i, c := range h.buckets {
-		if n += c; n > 0 && n >= rank {
+		n += c
+		if n > 0 && n >= rank {
 			return min(boundOf(i), h.Max)
 		}
 	}
@@ -75,7 +76,8 @@ func (h Histogram) Buckets() iter.Seq2[time.Duration, uint64] {
 	return func(yield func(time.Duration, uint64) bool) {
 		var n uint64
 		for i, c := range h.buckets {
-			if n += c; !yield(boundOf(i), n) {
+			n += c
+			if !yield(boundOf(i), n) {
 				return
 			}
 		}

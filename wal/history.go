@@ -60,7 +60,8 @@ func (l *Log) nameBefore(lsn LSN) (name segmentName) {
 // segment cannot be read, stays returns true, and Next reports the error.
 func (r *Reader) stays() bool {
 	err := r.rewound()
-	if r.moved = err != nil; errors.Is(err, ErrRewound) {
+	r.moved = err != nil
+	if errors.Is(err, ErrRewound) {
 		r.err = err
 	}
 	return r.err == nil

@@ -134,7 +134,8 @@ func (l *Log) Recovery() Report { return l.report }
 // Err of a read-only log returns nil while the log can be read. If it could not be read for a
 // second, Err returns the cause until the log can be read again.
 func (l *Log) Err() error {
-	switch l.look(); {
+	l.look()
+	switch {
 	case l.isClosed():
 		return ErrClosed
 	case l.viewer != nil:

@@ -267,7 +267,10 @@ func (l *Log) cover(lsn LSN) error {
 	if err != nil {
 		return fmt.Errorf("%w: the log ends at LSN %d, and cannot go on after LSN %d, which is covered", err, last, lsn)
 	}
-	l.report.Covered, l.report.First, l.report.Last, l.report.Durable = lsn, lsn+1, lsn, lsn
+	l.report.Covered = lsn
+	l.report.First = lsn + 1
+	l.report.Last = lsn
+	l.report.Durable = lsn
 	l.logger.Warn("wal: the log ended before the records that the caller has elsewhere, and goes on after them", "last", last, "covered", lsn)
 	return nil
 }
@@ -330,7 +333,9 @@ func (l *Log) note(plan *recovery.Plan) {
 	for _, e := range plan.Report.Unreadable {
 		l.chain.Sectors.Note(e)
 	}
-	l.report.First, l.report.Last, l.report.NewestMeta = plan.Front.First, plan.Next-1, nil
+	l.report.First = plan.Front.First
+	l.report.Last = plan.Next - 1
+	l.report.NewestMeta = nil
 	if m, _ := l.codec.DecodeMeta(plan.NewestMetaCodec, plan.Report.NewestMeta); m != nil { // otherwise none verifies
 		l.report.NewestMeta = m.Data
 	}

@@ -90,8 +90,16 @@ func (r *Reader) Seek(lsn LSN) error {
 		l.confirm(heads)
 		again = l.viewer != nil && l.chain.Rewinds.Now() != epoch
 	}
-	r.at, r.next, r.epoch, r.rec, r.err = nil, lsn, epoch, Record{}, nil
-	r.before, r.of, r.moved, r.tries, r.spent = before, nil, false, 0, nil
+	r.at = nil
+	r.next = lsn
+	r.epoch = epoch
+	r.rec = Record{}
+	r.err = nil
+	r.before = before
+	r.of = nil
+	r.moved = false
+	r.tries = 0
+	r.spent = nil
 	return nil
 }
 
@@ -132,11 +140,14 @@ func (r *Reader) Next() bool {
 			f := r.scan.Frame()
 			data := f.Data
 			if f.Codec != 0 || r.log.codec != nil {
-				if data, r.err = r.decode(f); r.err != nil {
+				data, r.err = r.decode(f)
+				if r.err != nil {
 					return false
 				}
 			}
-			r.hinted, r.of, r.tries = false, r.at, 0
+			r.hinted = false
+			r.of = r.at
+			r.tries = 0
 			r.rec.LSN, r.rec.Data = f.LSN, data // one by one, since a copy is slower
 			r.rec.More = f.More && r.scan.Off() < r.at.End.Load()
 			r.next++
@@ -229,10 +240,14 @@ func (r *Reader) hasNext() bool {
 		return false
 	}
 	if epoch := l.chain.Rewinds.Now(); epoch != r.epoch {
-		if r.err = l.chain.Rewinds.Since(r.epoch, r.next, r.rec.LSN != 0); r.err != nil {
+		r.err = l.chain.Rewinds.Since(r.epoch, r.next, r.rec.LSN != 0)
+		if r.err != nil {
 			return false
 		}
-		r.epoch, r.at, r.spent, r.moved = epoch, nil, nil, l.viewer != nil
+		r.epoch = epoch
+		r.at = nil
+		r.spent = nil
+		r.moved = l.viewer != nil
 	}
 	if first := l.chain.First.Load(); r.next < first {
 		r.err = chain.Below(r.next, first)
@@ -276,7 +291,10 @@ func (r *Reader) enter() (segment.Step, error) {
 	if r.spent != nil { // the reader reads on
 		chunk = max(chunk, r.scan.NextChunk())
 	}
-	r.at, r.spent, r.hinted, r.survey = e, nil, false, nil
+	r.at = e
+	r.spent = nil
+	r.hinted = false
+	r.survey = nil
 	if r.next == e.Base() && e.First.End != 0 { // otherwise the opening group is lost
 		r.scan.Start(&e.File, e.End.Load())
 		r.scan.SetFirstChunk(chunk)
@@ -297,7 +315,8 @@ func (r *Reader) enter() (segment.Step, error) {
 // starts at the beginning.
 func (r *Reader) jump(x *segment.Index) {
 	e, limit := r.at, r.at.End.Load()
-	if r.hinted = r.scan.StartBy(&e.File, x, r.next, limit); !r.hinted {
+	r.hinted = r.scan.StartBy(&e.File, x, r.next, limit)
+	if !r.hinted {
 		r.scan.Start(&e.File, limit)
 	}
 }

@@ -95,8 +95,12 @@ func (l *Log) Stats() Stats {
 	}
 	if l.line != nil {
 		now := l.line.Status()
-		s.QueuedBytes, s.Holds, s.NoSpace = now.Queued, now.Holds, now.NoSpace
-		s.Scrubbed, s.Passes, s.Damaged = l.scrub.bytes.Load(), l.scrub.passes.Load(), l.scrub.damaged.Load()
+		s.QueuedBytes = now.Queued
+		s.Holds = now.Holds
+		s.NoSpace = now.NoSpace
+		s.Scrubbed = l.scrub.bytes.Load()
+		s.Passes = l.scrub.passes.Load()
+		s.Damaged = l.scrub.damaged.Load()
 	}
 	return s
 }

@@ -104,7 +104,8 @@ const tries = 100
 func Write(src Source, lock vfs.LockedDir, dir string) (last segment.LSN, err error) {
 	t := &target{src: src, lock: lock, dir: dir,
 		staged: map[string]bool{}, verified: map[string]segment.Pin{}, metas: map[string][]byte{}}
-	if t.had, err = lock.List(dir); err != nil {
+	t.had, err = lock.List(dir)
+	if err != nil {
 		return 0, err
 	}
 	if err := t.readFront(); err != nil {
@@ -145,11 +146,13 @@ func (t *target) prepareSteadily() (img *image, err error) {
 // prepare takes an image of the source, compares it with the target, and stages its files.
 func (t *target) prepare() (img *image, err error) {
 	img = new(image)
-	if img.front, err = t.src.Image(); err != nil {
+	img.front, err = t.src.Image()
+	if err != nil {
 		return nil, err
 	}
 	t.log = img.front.Log
-	if img.parts, err = t.readParts(img.front); err != nil {
+	img.parts, err = t.readParts(img.front)
+	if err != nil {
 		return nil, err
 	}
 	if err := t.compare(img); err != nil {

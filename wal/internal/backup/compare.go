@@ -95,7 +95,9 @@ func (t *target) guessFront(log segment.LogID) (old segment.Front, err error) {
 		if c.log != log {
 			return old, foreign("%s, which is no segment of this log", name)
 		}
-		old.Oldest, old.First, old.End = cmp.Or(old.Oldest, id), cmp.Or(old.First, c.first.Base), c.end
+		old.Oldest = cmp.Or(old.Oldest, id)
+		old.First = cmp.Or(old.First, c.first.Base)
+		old.End = c.end
 	}
 	return old, nil
 }

@@ -118,7 +118,9 @@ func (t *target) scan(f *file, end segment.Pin) (contents, error) {
 func walk(sc *segment.Scanner, s *segment.File) contents {
 	c := contents{log: s.Header.Log, first: s.First, end: segment.Pin{ID: s.Header.ID, Salt: s.Header.Salt}}
 	for step := sc.Next(); step != segment.StepEnd && sc.Group().Kind != segment.KindSeal; step = sc.Next() {
-		c.end.Length, c.end.Chain, c.end.Last = sc.Off(), sc.Chain(), sc.NextLSN()-1
+		c.end.Length = sc.Off()
+		c.end.Chain = sc.Chain()
+		c.end.Last = sc.NextLSN() - 1
 		if f := sc.Frame(); step == segment.StepFrame {
 			if f.Type == segment.TypeMeta {
 				c.meta, c.codec = append(c.meta[:0], f.Data...), f.Codec

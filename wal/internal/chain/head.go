@@ -115,7 +115,9 @@ func (s *Segment) setHead(f segment.File, size int64, lost *segment.CorruptError
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.loaded.Load() {
-		s.Header, s.First, s.size = f.Header, f.First, size
+		s.Header = f.Header
+		s.First = f.First
+		s.size = size
 		s.lost = lost
 		s.loaded.Store(true)
 		s.chain.Heads.Add(1)

@@ -72,7 +72,9 @@ func (c *Chain) NewSegment(id uint64) *Segment {
 }
 
 func (s *Segment) begin(c *Chain, id uint64, path string) {
-	s.chain, s.ID, s.File = c, id, segment.File{ReaderAt: s, Path: path}
+	s.chain = c
+	s.ID = id
+	s.File = segment.File{ReaderAt: s, Path: path}
 }
 
 // NewSegments returns the segments with the given ids. There may be many, so it allocates them in

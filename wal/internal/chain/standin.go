@@ -84,14 +84,18 @@ func (l List) standIn(at int, err error) *standIn {
 		return nil
 	}
 	s := l[at]
-	began, epoch, end := time.Now(), s.chain.Rewinds.Now(), s.End.Load()
+	began := time.Now()
+	epoch := s.chain.Rewinds.Now()
+	end := s.End.Load()
 	in := s.standIn.Load()
 	if in != nil && in.epoch == epoch && in.end == end && began.Before(in.until) {
 		return in
 	}
 	in = l.newStandIn(at)
 	if in != nil {
-		in.epoch, in.end, in.until = epoch, end, staleAt(began)
+		in.epoch = epoch
+		in.end = end
+		in.until = staleAt(began)
 	}
 	s.standIn.Store(in)
 	return in
@@ -182,7 +186,9 @@ func (s *Segment) before(limit LSN) *standIn {
 		return nil
 	}
 	var scan segment.Scanner
-	x, end, next := new(segment.Index), max(s.First.End, segment.HeaderSize), s.Base()
+	x := new(segment.Index)
+	end := max(s.First.End, segment.HeaderSize)
+	next := s.Base()
 	for scan.Start(&s.File, info.Size); scan.NextLSN() <= limit; {
 		step := scan.Next()
 		if step == segment.StepEnd {

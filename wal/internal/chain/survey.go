@@ -100,7 +100,8 @@ func (s *Segment) LastSurvey() *Survey {
 // only [Segment.Index] has. It scans the segment unless an earlier survey may help. final says that a
 // further scan would not.
 func (s *Segment) NextSurvey(lsn LSN, tried *Survey) (v *Survey, final bool, err error) {
-	if v = s.LastSurvey(); v != nil && tried == nil {
+	v = s.LastSurvey()
+	if v != nil && tried == nil {
 		return v, v.gapOf(lsn).next != 0 && !v.isStale(), nil
 	}
 	v = new(Survey)

@@ -76,7 +76,8 @@ func (l *Line) admit(e Entry, t *try) (*obstacle, error) {
 	if s := &l.mu.stall; s.stops(int64(size)) && !l.mayUseKeptSpace(b) {
 		return &obstacle{kind: obstacleSpace, size: int64(size), misses: s.misses}, nil
 	}
-	if o := l.findRoom(size, &t.ticket); o != nil {
+	o := l.findRoom(size, &t.ticket)
+	if o != nil {
 		return o, nil
 	}
 	if b != nil && l.truncates(b) {

@@ -45,7 +45,10 @@ type due struct {
 
 // note notes the end of the turn t.
 func (d *due) note(t *lead, now tail.State) {
-	d.turned, d.dirty, d.unmarked, d.front = time.Now(), now.Dirty, now.Unmarked, now.FrontDue
+	d.turned = time.Now()
+	d.dirty = now.Dirty
+	d.unmarked = now.Unmarked
+	d.front = now.FrontDue
 	if len(t.Work.Ops) > 0 {
 		d.appended = d.turned
 	}
@@ -92,7 +95,8 @@ func (f *flusher) wake() {
 func (f *flusher) run(l *Line) {
 	defer f.ended.Done()
 	for {
-		switch due, stays := l.arm(); {
+		due, stays := l.arm()
+		switch {
 		case due:
 			l.flushDue()
 		case !stays:

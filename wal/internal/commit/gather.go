@@ -108,7 +108,10 @@ func (l *Line) gathers(n int) bool {
 }
 
 func (g *gather) begin() {
-	g.since, g.half, g.over, g.used = time.Now(), 0, false, true
+	g.since = time.Now()
+	g.half = 0
+	g.over = false
+	g.used = true
 }
 
 // stop notes that the lead no longer stays free: a waiter or the flusher leads next.
@@ -127,7 +130,8 @@ func (l *Line) tick() {
 	if l.mu.lead != nil && !g.since.IsZero() && time.Since(g.since) >= gatherTime+running(l.mu.waiters.durable) {
 		l.passLead()
 	}
-	if g.ticking = g.used || !g.since.IsZero(); g.ticking {
+	g.ticking = g.used || !g.since.IsZero()
+	if g.ticking {
 		time.AfterFunc(gatherTick, l.tick)
 	}
 	g.used = false
@@ -230,10 +234,13 @@ func (g *gather) settle(by leader, released, n int, syncs []time.Duration) {
 		g.left++
 	}
 	g.overlaps = max(g.overlaps-1, 0)
-	if g.above++; g.left <= g.expected {
+	g.above++
+	if g.left <= g.expected {
 		g.above = 0
 	} else if g.mayRise() {
-		g.expected, g.came, g.above = g.left, 0, 0
+		g.expected = g.left
+		g.came = 0
+		g.above = 0
 		g.grant()
 	}
 	for _, took := range syncs {

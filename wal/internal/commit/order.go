@@ -110,7 +110,9 @@ func (l *Line) push(e Entry, end *backEnd, waits bool) Place {
 // pushBatch is the part of push for a batch. It completes o. Requires mu.
 func (l *Line) pushBatch(o *tail.Op, b *Batch, end *backEnd) {
 	q := &l.mu.queue
-	o.First, o.Records, o.UsesKeptSpace = l.firstOf(b), b.Records, b.UsesKeptSpace
+	o.First = l.firstOf(b)
+	o.Records = b.Records
+	o.UsesKeptSpace = b.UsesKeptSpace
 	switch {
 	case b.Reset != 0:
 		o.Truncate, l.mu.reset = tail.TruncateAll, reset{o.Seq, b.Reset}

@@ -34,7 +34,8 @@ func (l *Line) conclude(t *lead, w want) (wakeList, step) {
 	}
 	l.mu.lead = t
 	if !l.gathers(l.mu.waiters.durable) {
-		if next := l.nextLeader(); next != nil {
+		next := l.nextLeader()
+		if next != nil {
 			wakes.add(next) // at the end: Go runs the goroutine that was woken last first
 		}
 	}
@@ -43,7 +44,10 @@ func (l *Line) conclude(t *lead, w want) (wakeList, step) {
 
 // noteTurn notes how far the turn t has brought the stream, and what failed. Requires mu.
 func (l *Line) noteTurn(t *lead, now tail.State, counts tail.Counts) {
-	l.mu.turn, l.mu.written, l.mu.synced, l.mu.syncing = nil, now.Written, now.Synced, now.Syncing
+	l.mu.turn = nil
+	l.mu.written = now.Written
+	l.mu.synced = now.Synced
+	l.mu.syncing = now.Syncing
 	l.mu.turnBuf = nil
 	l.mu.due.note(t, now)
 	if now.Failed != nil && l.mu.failed == nil {
@@ -159,7 +163,8 @@ func (l *Line) dropLost(t *lead, now tail.State) {
 // passLead gives the lead to the oldest waiter that needs it, or wakes the flusher. Requires mu,
 // and that nobody leads.
 func (l *Line) passLead() {
-	if w := l.nextLeader(); w != nil {
+	w := l.nextLeader()
+	if w != nil {
 		w.wake <- struct{}{}
 	}
 }

@@ -69,7 +69,10 @@ func (l *Line) Close() error {
 	l.room.Broadcast()
 	l.mu.Unlock()
 	l.supply.End()
-	t, _ := l.acquire(context.Background(), func(t *lead) error { l.begin(t, want{seq: nothing, durable: true}); return nil })
+	t, _ := l.acquire(context.Background(), func(t *lead) error {
+		l.begin(t, want{seq: nothing, durable: true})
+		return nil
+	})
 	t.loss = t.Write()
 	t.Finish()
 	l.settle(t, want{seq: nothing})

@@ -177,11 +177,13 @@ func (l *Line) leadAfter(seq uint64, f func(*tail.Tail) error) error {
 	if err != nil {
 		return err
 	}
-	if t.loss = t.Write(); t.Failed() == nil {
+	t.loss = t.Write()
+	if t.Failed() == nil {
 		err = f(t.Tail)
 	}
 	failed := t.Failed() != nil
-	if l.settle(t, want{seq: nothing}); !failed {
+	l.settle(t, want{seq: nothing})
+	if !failed {
 		return err
 	}
 	return fmt.Errorf("%w: %w", tail.ErrUnknownOutcome, l.Failure())

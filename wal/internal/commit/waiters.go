@@ -55,7 +55,10 @@ func (ws *waiters) push(wants want) *waiter {
 	} else {
 		ws.free = w.next
 	}
-	w.want, w.lead, w.err, w.next = wants, nil, nil, nil
+	w.want = wants
+	w.lead = nil
+	w.err = nil
+	w.next = nil
 	if ws.head == nil {
 		ws.end = &ws.head
 	}

@@ -25,7 +25,9 @@ func Encode(c *codec.Codec, e commit.Entry, drafts *codec.Buffer) (b commit.Batc
 		b.HasMeta = from.HasMeta
 		if b.HasMeta {
 			m := c.EncodeMeta(from.Meta)
-			b.Meta, b.Stored, b.Codec = m.Data, m.Stored, m.Codec
+			b.Meta = m.Data
+			b.Stored = m.Stored
+			b.Codec = m.Codec
 		}
 	} else {
 		plain.B = append(plain.B, e.Data...)

@@ -49,7 +49,8 @@ func (f *overlay) ReadAt(p []byte, off int64) (n int, err error) {
 	}
 	if known := int(min(size, end) - off); known > n {
 		clear(p[n:known])
-		if n = known; n == len(p) {
+		n = known
+		if n == len(p) {
 			err = nil
 		}
 	}

@@ -95,7 +95,9 @@ func (s *Supply) makeAhead(fill fillFunc) {
 	w, err := s.make(0, fill)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.ready, s.mu.err, s.mu.preparing = w, err, false
+	s.mu.ready = w
+	s.mu.err = err
+	s.mu.preparing = false
 	s.idle.Broadcast()
 }
 

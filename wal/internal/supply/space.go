@@ -83,11 +83,13 @@ func (s *Supply) Wrote(size int64, added, records uint64) {
 	if kept := records - added; kept < l.records { // the dropped records count as of average size
 		l.before, l.bytes = l.bytes, int64(float64(l.bytes)*float64(kept)/float64(l.records))
 	}
-	if l.records = records; added > 0 {
+	l.records = records
+	if added > 0 {
 		l.bytes += size
 	}
 	l.most.Store(max(l.bytes, l.before))
-	if s.unreviewed += size; s.unreviewed >= reviewEvery {
+	s.unreviewed += size
+	if s.unreviewed >= reviewEvery {
 		s.Review()
 	}
 }
@@ -186,7 +188,8 @@ func (s *Supply) Allow(w *segment.Writer, size int64) error {
 func (s *Supply) lacking(w *segment.Writer, size int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if w = cmp.Or(w, s.mu.ready); w == nil {
+	w = cmp.Or(w, s.mu.ready)
+	if w == nil {
 		return max(size, leastSize)
 	}
 	return max(0, size-w.Reserved())

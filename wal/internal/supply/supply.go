@@ -114,7 +114,8 @@ const OpeningRoom = 3 * segment.GroupHeaderSize
 func New(c Config) *Supply {
 	s := &Supply{dir: c.Dir, path: c.Path, log: c.Log, first: cmp.Or(c.Space.First, c.First, FirstSize), most: c.Most, always: c.Always, logger: c.Logger,
 		early: c.Early, space: c.Space, hurry: make(chan struct{}, 1)}
-	if s.spawn = c.Go; s.spawn == nil {
+	s.spawn = c.Go
+	if s.spawn == nil {
 		s.spawn = func(f func()) { go f() }
 	}
 	s.idle.L = &s.mu
@@ -206,7 +207,8 @@ func (s *Supply) await(maxSeals int) (*segment.Writer, error) {
 		s.idle.Wait()
 	}
 	err := s.mu.err
-	if s.mu.err = nil; s.mu.ready == nil && err != nil && IsFatal(err) {
+	s.mu.err = nil
+	if s.mu.ready == nil && err != nil && IsFatal(err) {
 		return nil, err
 	}
 	s.mu.preparing = s.mu.ready == nil
@@ -272,7 +274,8 @@ func (s *Supply) make(need int64, fill fillFunc) (*segment.Writer, error) {
 	if err := s.inPlace(); err != nil {
 		return nil, err
 	}
-	if s.measure(); need == 0 { // no append waits for it
+	s.measure()
+	if need == 0 { // no append waits for it
 		if err := s.afford(leastSize); err != nil {
 			return nil, err
 		}

@@ -38,7 +38,8 @@ func (t *Tail) hasPlainMeta() bool {
 
 // rekey lets the next request write the newest key to FRONT. It reports whether the meta lacks that key.
 func (t *Tail) rekey() (stale bool) {
-	if t.rekeys = true; t.marked().Key != t.front.Key && len(t.next.Segments) > 0 {
+	t.rekeys = true
+	if t.marked().Key != t.front.Key && len(t.next.Segments) > 0 {
 		t.frontDue = time.Now()
 	}
 	return t.Codec.IsStale(t.written.meta)

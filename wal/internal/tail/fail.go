@@ -81,7 +81,8 @@ func (t *Tail) writeFailed(work *Work, at, start int, err error) (loss *Loss, ag
 		return nil, true
 	}
 	loss = &Loss{From: o.Seq, Size: int64(o.End - start), Err: t.classify(err)}
-	if loss.Outcome = loss.Err; unsure {
+	loss.Outcome = loss.Err
+	if unsure {
 		loss.Outcome = fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	}
 	return loss, false

@@ -118,7 +118,9 @@ func (t *Tail) planFront(j *job, now time.Time) {
 	first, oldest := t.first(), uint64(0)
 	for _, q := range t.requests {
 		if q.first >= first {
-			first, oldest, j.truncates = q.first, max(oldest, q.oldest), true
+			first = q.first
+			oldest = max(oldest, q.oldest)
+			j.truncates = true
 		}
 	}
 	due := !t.frontDue.IsZero() && (len(t.requests) > 0 || !now.Before(t.frontDue))

@@ -15,7 +15,8 @@ func (t *Tail) MarkLater() {
 	if t.failed != nil || t.active == nil || end == 0 {
 		return
 	}
-	if t.Mark(); t.failed == nil && t.active != nil && t.unmarked == 0 {
+	t.Mark()
+	if t.failed == nil && t.active != nil && t.unmarked == 0 {
 		t.loose = end
 	}
 }

@@ -138,7 +138,8 @@ func (t *Tail) Finish() {
 		}
 		return
 	}
-	if t.Sync(); t.failed != nil {
+	t.Sync()
+	if t.failed != nil {
 		return
 	}
 	err := t.writeMark((*segment.Writer).MarkClosed)

@@ -20,7 +20,9 @@ type Syncer struct {
 func newSyncer(t *Tail) *Syncer {
 	s := &Syncer{woken: make(chan struct{}, 1)}
 	if t.Relaxed {
-		s.begin, s.done, s.ended = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{})
+		s.begin = make(chan struct{}, 1)
+		s.done = make(chan struct{}, 1)
+		s.ended = make(chan struct{})
 		go s.run(t)
 	}
 	return s

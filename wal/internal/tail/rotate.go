@@ -89,7 +89,9 @@ func (t *Tail) endFor(o *Op) (segment.Pin, int) {
 // follow makes w the active segment, once its opening group is written. w follows the segment at
 // index at; -1: none.
 func (t *Tail) follow(w *segment.Writer, opening segment.Opening, at int) {
-	old, pin, list := t.active, opening.Prev, t.next.Segments
+	old := t.active
+	pin := opening.Prev
+	list := t.next.Segments
 	next := segment.Pin{ID: w.Header().ID, Salt: w.Header().Salt}
 	t.before = segment.Pin{}
 	switch newest := len(list) - 1; {
@@ -110,7 +112,9 @@ func (t *Tail) follow(w *segment.Writer, opening segment.Opening, at int) {
 	t.hasDropped = t.hasDropped || len(t.dropped) > 0
 	t.next.Segments = slices.Concat(list[:at+1], chain.List{t.chain.Writing(w)})
 	t.next.Relisted = true
-	t.active, t.pin, t.irregular = w, segment.Pin{}, opening.Irregular
+	t.active = w
+	t.pin = segment.Pin{}
+	t.irregular = opening.Irregular
 }
 
 // nameDelay returns how long FRONT may wait to name the segment that begins now: see nameAfter.

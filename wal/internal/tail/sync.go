@@ -85,7 +85,8 @@ func (j *job) add(w *segment.Writer, end int64) {
 func (j *job) run(t *Tail) {
 	for i := range j.files {
 		f, start := &j.files[i], time.Now()
-		if j.err = f.writer.SyncFile(); j.err != nil {
+		j.err = f.writer.SyncFile()
+		if j.err != nil {
 			return
 		}
 		f.took = time.Since(start)

@@ -216,7 +216,8 @@ func (t *Tail) activeRoom(size int64) int64 {
 	if t.Relaxed && !t.supply.IsReady() {
 		grown = min(max(made, t.supply.Limit(size)), (end-meta+made-1)/made*made)
 	}
-	if grown += meta; end > grown || t.supply.Allow(w, grown) != nil || w.Reserve(grown) != nil {
+	grown += meta
+	if end > grown || t.supply.Allow(w, grown) != nil || w.Reserve(grown) != nil {
 		return 0
 	}
 	return grown

@@ -42,7 +42,8 @@ func (v *Viewer) follow(now dirState) bool {
 	}
 	blocked, ok := v.readTail()
 	for i := 0; ok && i < len(begun); i++ {
-		if ok = v.followRotation(begun[i]); ok {
+		ok = v.followRotation(begun[i])
+		if ok {
 			blocked, ok = v.readTail()
 		}
 	}
@@ -60,7 +61,9 @@ func (v *Viewer) followRotation(n newerSegment) bool {
 	if tail == nil {
 		return false
 	}
-	v.tail, v.last, v.stuck = tail, n.id, time.Time{}
+	v.tail = tail
+	v.last = n.id
+	v.stuck = time.Time{}
 	list := slices.Clone(*v.chain.List())
 	list[len(list)-1].ForgetIndex() // the seal has it
 	v.chain.SetList(append(list, v.chain.Scanned(&tail.Scan)))
@@ -72,7 +75,9 @@ func (v *Viewer) followRotation(n newerSegment) bool {
 func (v *Viewer) mustExamine(blocked bool) bool {
 	switch {
 	case !blocked:
-		v.examineEvery, v.refused, v.endedBy = 0, nil, nil
+		v.examineEvery = 0
+		v.refused = nil
+		v.endedBy = nil
 	case v.examineEvery == 0:
 		v.examineEvery, v.examineAt = ExamineEvery, time.Now().Add(ExamineEvery)
 	default:
@@ -86,7 +91,9 @@ func (v *Viewer) mustExamine(blocked bool) bool {
 // seen. Then the log may have been restored, or the writer has removed a group that it could not
 // write completely.
 func (v *Viewer) readTail() (blocked, ok bool) {
-	t, last, end := v.tail, v.tail.EndLSN, v.tail.End
+	t := v.tail
+	last := v.tail.EndLSN
+	end := v.tail.End
 	file, err := v.cfg.FS.Open(t.Path, vfs.ReadOnly) // readers may have a removed file open
 	if err != nil {
 		return false, false
@@ -103,7 +110,8 @@ func (v *Viewer) readTail() (blocked, ok bool) {
 	if err != nil || t.EndLSN < last {
 		return false, false
 	}
-	if v.stuck = (time.Time{}); blocked && settled(info.Written.Add(longWrite)) {
+	v.stuck = time.Time{}
+	if blocked && settled(info.Written.Add(longWrite)) {
 		v.stuck = info.Written
 	}
 	if t.End > end {
@@ -116,7 +124,8 @@ func (v *Viewer) readTail() (blocked, ok bool) {
 func (v *Viewer) showTail() {
 	t, list := v.tail, *v.chain.List()
 	meta, err := v.codec.DecodeMeta(t.MetaCodec, t.Meta)
-	if v.undecoded = err != nil; v.undecoded { // the examination returns the error
+	v.undecoded = err != nil
+	if v.undecoded { // the examination returns the error
 		return
 	}
 	s := list[len(list)-1]
@@ -147,7 +156,9 @@ func (v *Viewer) followFront(now dirState) bool {
 	if err != nil || front.Log != v.log {
 		return false
 	}
-	list, first, last := *v.chain.List(), v.chain.First.Load(), v.chain.Last.Load()
+	list := *v.chain.List()
+	first := v.chain.First.Load()
+	last := v.chain.Last.Load()
 	if front.Newest < list[0].ID || front.First < first || front.First > last+1 || front.Newest > v.last {
 		return false
 	}
@@ -159,7 +170,8 @@ func (v *Viewer) followFront(now dirState) bool {
 		return true
 	}
 	v.chain.Durable.Store(max(v.chain.Durable.Load(), front.First-1)) // the dropped records were durable
-	if v.chain.First.Store(front.First); at > 0 {
+	v.chain.First.Store(front.First)
+	if at > 0 {
 		v.chain.SetList(slices.Clone(list[at:]))
 	}
 	_ = list[:at].Drop() // they were only read
@@ -193,7 +205,8 @@ func (v *Viewer) continues(plan *recovery.Plan) (end int64, ok bool) {
 	if at+1 < len(plan.Chain) {
 		next := v.chain.NewSegment(plan.Chain[at+1])
 		err := next.LoadHead()
-		if _ = next.Drop(); err != nil { // it was only read
+		_ = next.Drop() // it was only read
+		if err != nil {
 			return 0, false
 		}
 		salt, end = next.First.Prev.Salt, next.First.Prev.Length
@@ -210,7 +223,9 @@ func (v *Viewer) continues(plan *recovery.Plan) (end int64, ok bool) {
 // both stay open, and their readers go on.
 func (v *Viewer) extend(plan *recovery.Plan, meta *codec.Meta, end int64) {
 	old := *v.chain.List()
-	now, kept, gone := make(chain.List, 0, len(plan.Chain)), old, chain.List(nil)
+	now := make(chain.List, 0, len(plan.Chain))
+	kept := old
+	var gone chain.List
 	for _, id := range plan.Chain { // ids rise in both lists
 		for len(kept) > 0 && kept[0].ID < id {
 			gone, kept = append(gone, kept[0]), kept[1:]
@@ -250,7 +265,8 @@ func (v *Viewer) Reopen() bool {
 	old := *v.chain.List()
 	list := make(chain.List, len(old))
 	for i, s := range old {
-		if list[i] = v.chain.NewSegment(s.ID); v.tail != nil && v.tail.ID == s.ID {
+		list[i] = v.chain.NewSegment(s.ID)
+		if v.tail != nil && v.tail.ID == s.ID {
 			list[i] = v.chain.Scanned(&v.tail.Scan)
 		}
 	}

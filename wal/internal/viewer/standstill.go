@@ -29,7 +29,8 @@ type standstill struct {
 // standAt begins the standstill of a log that the viewer sees for the first time.
 func (v *Viewer) standAt(plan *recovery.Plan) {
 	v.still = standstill{}
-	if _ = v.checkEnd(); plan.Report.Tail != recovery.TailClean {
+	_ = v.checkEnd()
+	if plan.Report.Tail != recovery.TailClean {
 		v.still.left = plan.Report.LostTo
 	}
 }

@@ -160,7 +160,8 @@ func (v *Viewer) look(recent time.Duration) error {
 	}
 	now, err := v.readDir()
 	if err == nil && v.hidden == nil && v.follow(now) {
-		if v.remember(now); v.refused == nil && v.endedBy == nil {
+		v.remember(now)
+		if v.refused == nil && v.endedBy == nil {
 			v.report(v.checkEnd())
 		}
 		return nil
@@ -215,7 +216,12 @@ func (v *Viewer) examine(now dirState) error {
 
 // note remembers the results of an examination. s was read before it.
 func (v *Viewer) note(s dirState, plan *recovery.Plan) {
-	v.log, v.tail, v.last, v.stuck, v.refused, v.endedBy = plan.Front.Log, plan.LiveTail(), 0, time.Time{}, nil, nil
+	v.log = plan.Front.Log
+	v.tail = plan.LiveTail()
+	v.last = 0
+	v.stuck = time.Time{}
+	v.refused = nil
+	v.endedBy = nil
 	if plan.Last != nil {
 		v.last = plan.Last.ID
 	}
