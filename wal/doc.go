@@ -217,35 +217,35 @@
 //
 // # Where things are
 //
-// This package is the API. An append passes through four packages below it:
+// This package is the API. An append passes through five packages below it:
 //
+//	internal/intake  builds a batch, checks the sizes, and encodes the records
 //	internal/commit  the order of appends, and group commit: one goroutine leads and
 //	                 writes for all, and the others wait
 //	internal/tail    the newest segment: every write and sync, rotation and truncation
 //	internal/supply  the next segment, which is made in the background
 //	internal/chain   all segments as readers see them
 //
-// A read-only log has none of the first three. Instead, internal/viewer follows the directory.
-// Checkpoint, in checkpoint.go, lets internal/backup write the copy. Package archive reads the segments
-// through internal/inner.
+// A read-only log has only the last one, and internal/viewer follows the directory. Checkpoint lets
+// internal/backup write the copy. The packages on top of the log use its API, and internal/inner for the rest.
 //
-// These are the files here:
+// These are the files here. The tests of x.go are in x_test.go and x_*_test.go.
 //
-//	log.go       Log, Err, Close
-//	options.go   Options, policies, limits, Hooks; hooks.go calls the hooks
-//	errors.go    the errors that callers test
-//	append.go    Append, AppendAsync, Pending, Sync, Rotate
-//	batch.go     Batch
-//	codec.go     Codec; internal/format/codec at the root of the module does the work
-//	truncate.go  TruncateFront, Reclaim, TruncateBack, Reset, Hold
-//	holds.go     tells other processes which holds keep old records
-//	open.go      Open; recovered.go logs what Open recovered
-//	door.go      refuses a set, a journal, a machine, a queue, and a log without its journal
-//	readonly.go  Open for reading
-//	read.go      Read; accepted.go reads the records that are not visible yet
-//	reader.go    Reader, Records, Follow; history.go checks the readers of a read-only log
-//	stats.go     counters; histogram.go counts durations
-//	scrub.go     verifies old segments in the background
+//	log.go         Log, Err, Close
+//	options.go     Options, policies, limits, Hooks; hooks.go calls the hooks
+//	errors.go      the errors that callers test
+//	append.go      Append, AppendAsync, Pending, Sync, Rotate
+//	batch.go       Batch
+//	codec.go       Codec, which internal/format/codec at the root implements; keys.go finds missing keys
+//	truncate.go    TruncateFront, Reclaim, TruncateBack, Reset, Hold
+//	open.go        Open; recovered.go logs what Open recovered; copy.go syncs a restored copy
+//	admit.go       refuses a log that has an owner, was restored, or lacks its journal
+//	readonly.go    Open for reading
+//	read.go        Read; accepted.go reads the records that are not visible yet
+//	reader.go      Reader, Records, Follow; history.go checks the readers of a read-only log
+//	checkpoint.go  Checkpoint
+//	stats.go       counters; histogram.go counts durations
+//	scrub.go       verifies old segments in the background
 //
 // Package segment documents the format of the files, package recovery the decisions after a
 // crash.

@@ -315,7 +315,7 @@ func newLog(dir string, o Options) *Log {
 	l.chain.PassDamage = o.PassDamage
 	l.chain.Indexes.Most = cmp.Or(o.IndexMemory, l.chain.Indexes.Most)
 	if o.AwaitArchive {
-		l.chain.Holds.Await()
+		l.chain.Holds.Await(inner.SourceName)
 	}
 	l.logger = slog.New(slog.DiscardHandler)
 	if o.Logger != nil {

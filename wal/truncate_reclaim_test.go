@@ -91,7 +91,7 @@ func TestReclaimKeepsHeldRecords(t *testing.T) {
 
 func TestReclaimKeepsWhatAnArchiveLacks(t *testing.T) {
 	eachRun(t, Options{}, func(t *testing.T, l *testLog) {
-		oldest, keep := l.Segments()[0].ID, l.chain.Holds.Add(0)
+		oldest, keep := l.Segments()[0].ID, l.chain.Holds.Add("archive", 0)
 		l.truncateFront(31)
 		l.reclaim()
 		require.Equal(t, oldest, l.Segments()[0].ID)

@@ -9,6 +9,9 @@
 // sleep. It reads all Go files of the module, whatever their build constraints, except for testdata
 // directories and nested modules.
 //
+// The layers on the log must not reach into it: see layers_test.go. Imports run one way from folder to folder: see
+// folders_test.go.
+//
 // Only the packages segment and recovery may judge the end of a segment: see judge_test.go.
 //
 // The adapters and the service have rules of their own, in adapter_test.go and service_test.go.

@@ -15,6 +15,7 @@ import (
 // also covers the records that follow a truncation at the back or a reset.
 type SegmentHold struct {
 	From     atomic.Uint64 // id of the oldest segment that it keeps
+	Name     string        // of the holder, for people
 	Since    time.Time
 	Exceeded atomic.Bool // the log has dropped segments, since they had more than most bytes
 	Lapsing  atomic.Bool // its holder is closed, so it ends soon
@@ -31,19 +32,19 @@ type SegmentHolds struct {
 }
 
 // Await holds all segments until the first Add. It is called before the chain is used.
-func (hs *SegmentHolds) Await() { hs.await = hs.add(0) }
+func (hs *SegmentHolds) Await(name string) { hs.await = hs.add(name, 0) }
 
 // Add returns a SegmentHold of all segments, which holds at most that many bytes; 0: any number.
-func (hs *SegmentHolds) Add(most int64) *SegmentHold {
-	h := hs.add(most)
+func (hs *SegmentHolds) Add(name string, most int64) *SegmentHold {
+	h := hs.add(name, most)
 	hs.Remove(hs.await)
 	return h
 }
 
-func (hs *SegmentHolds) add(most int64) *SegmentHold {
+func (hs *SegmentHolds) add(name string, most int64) *SegmentHold {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	h := &SegmentHold{Since: time.Now(), most: most}
+	h := &SegmentHold{Name: name, Since: time.Now(), most: most}
 	hs.list = append(slices.Clip(hs.list), h)
 	return h
 }

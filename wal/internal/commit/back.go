@@ -21,7 +21,7 @@ type backEnd struct {
 
 // reset is a Reset that was queued.
 type reset struct {
-	seq  uint64 // its position in the stream
+	seq  uint64 // its position
 	next LSN    // the LSN that it gives to the next record
 }
 

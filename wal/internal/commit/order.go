@@ -13,7 +13,7 @@ import (
 
 // Place is the position that an append got, and its LSNs.
 type Place struct {
-	Seq         uint64 // position in the stream of appends, for Wait
+	Seq         uint64 // its position, for Wait
 	First, Last LSN    // of its records; Last is First-1 if it has none
 }
 

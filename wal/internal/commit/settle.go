@@ -42,7 +42,7 @@ func (l *Line) conclude(t *lead, w want) (wakeList, step) {
 	return wakes, l.nextStep(w)
 }
 
-// noteTurn notes how far the turn t has brought the stream, and what failed. Requires mu.
+// noteTurn notes how far the turn t has brought the appends, and what failed. Requires mu.
 func (l *Line) noteTurn(t *lead, now tail.State, counts tail.Counts) {
 	l.mu.turn = nil
 	l.mu.written = now.Written

@@ -131,12 +131,12 @@ func (f *File) update() {
 	}
 }
 
-// segmentHolds describes the archives for which the log keeps segments that it does not need itself.
+// segmentHolds describes the holds for which the log keeps segments that it does not need itself.
 func (f *File) segmentHolds() (list []segment.Hold) {
-	for _, k := range f.chain.Holds.All() {
+	for _, h := range f.chain.Holds.All() {
 		spent := f.chain.Spent()
-		if at := spent.From(k.From.Load()); at < len(spent) && spent[at].LoadHead() == nil {
-			list = append(list, segment.Hold{LSN: spent[at].Base(), Since: k.Since, Name: "archive"})
+		if at := spent.From(h.From.Load()); at < len(spent) && spent[at].LoadHead() == nil {
+			list = append(list, segment.Hold{LSN: spent[at].Base(), Since: h.Since, Name: h.Name})
 		}
 	}
 	return list

@@ -14,9 +14,12 @@ type Source struct {
 	hold *chain.SegmentHold
 }
 
+// SourceName names the hold of a Source in the file HOLDS.
+const SourceName = "archive"
+
 // NewSource returns a Source that holds all segments, but at most that many bytes which the log itself does not need; 0: any
 // number. It takes over from Options.AwaitArchive.
-func (l *Log) NewSource(most int64) *Source { return &Source{l, l.chain.Holds.Add(most)} }
+func (l *Log) NewSource(most int64) *Source { return &Source{l, l.chain.Holds.Add(SourceName, most)} }
 
 // Bounds is wal.Log.Bounds, but never calls the file system.
 func (s *Source) Bounds() (first, last segment.LSN) { return s.chain.Bounds() }

@@ -59,7 +59,7 @@ type Tail struct {
 	unmarked  int64           // where the newest group ends that is no mark; 0: a mark claims it
 	loose     int64           // the active segment needs no sync from here on, where a mark is; 0: it does
 
-	// The stream of ops. synced.seq <= written.seq <= handed.
+	// How far the ops have come. synced.seq <= written.seq <= handed.
 	handed  uint64    // ops up to this position were passed to a write, which may have failed
 	written progress  // ops up to here are in the files
 	synced  progress  // ops up to here are durable
@@ -87,7 +87,7 @@ type Tail struct {
 	failed error // fatal: the Tail writes nothing more; nil: it has not failed
 }
 
-// progress is a position in the stream, and the state of the log there.
+// progress is the position of an op, and the state of the log there.
 type progress struct {
 	seq  uint64
 	last LSN         // of the last record

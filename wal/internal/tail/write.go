@@ -21,7 +21,7 @@ type Work struct {
 
 // Op is one append.
 type Op struct {
-	Seq           uint64 // its position in the stream
+	Seq           uint64 // its position among all ops
 	First         LSN    // of its first record; if it has none, of the next op's
 	Records       int
 	End           int  // where its drafts end in Work.Buf
