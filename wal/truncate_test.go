@@ -324,3 +324,15 @@ func TestSegmentsThatABusyLogDropsAreDeleted(t *testing.T) {
 		})
 	}
 }
+
+func TestTruncateBackDropsAnAppendThatIsNotVisibleYet(t *testing.T) {
+	bubble(t, Options{}, func(t *testing.T, l *testLog) {
+		l.fill(3)
+		_, err := l.AppendAsync([]byte("queued"))
+		require.NoError(t, err)
+		require.Equal(t, LSN(3), l.LastLSN())
+		require.NoError(t, l.Log.TruncateBack(3))
+		require.NoError(t, l.Sync())
+		require.Equal(t, LSN(3), l.LastLSN())
+	})
+}
