@@ -47,7 +47,7 @@ func TestReadAcceptedFollowsARecordToTheDisk(t *testing.T) {
 			}
 			check() // queued
 			g.shut(t, on(vfs.WriteAt), nil)
-			pass(commit.HandAfter)
+			pass(commit.WriteAfter)
 			check() // in a write
 			require.True(t, g.held())
 			g.open()
@@ -84,7 +84,7 @@ func TestReadAcceptedReportsDamageAndFailure(t *testing.T) {
 	g := newGate(memfs.NewMem())
 	bubble(t, Options{FS: g}, func(t *testing.T, l *testLog) {
 		l.append("one").async("not synced")
-		pass(2 * commit.HandAfter)
+		pass(2 * commit.WriteAfter)
 		rot(t, g, l.newest().Path, "not synced")
 		require.ErrorIs(t, second(l.ReadAccepted(2, nil)), ErrCorrupt)
 		g.shut(t, on(vfs.Sync), syscall.EIO)

@@ -73,7 +73,8 @@ func firstOf(p commit.Place, err error) (LSN, error) {
 // If nobody waits, the log writes the record within about 1 ms. The next sync covers it, and starts
 // within Options.SyncEvery. Under SyncNone the log starts one only when a segment is full.
 //
-// The errors are those of [Log.Append], except for ErrUnknownOutcome, which Wait returns.
+// The errors are those of [Log.Append], except for ErrUnknownOutcome, which Wait returns. If the log
+// loses the record, for example on a full disk, it refuses appends until a Wait or a Sync has returned that error.
 func (l *Log) AppendAsync(data []byte) (Pending, error) {
 	if err := l.mayAppend(len(data)); err != nil {
 		return Pending{}, err
@@ -197,7 +198,7 @@ func (l *Log) pending(p commit.Place, err error) (Pending, error) {
 // truncation has dropped the records since.
 //
 // If ctx ends first, Wait returns its error, and the append goes on. The other errors are those
-// of [Log.Append]. The log remembers the last 64 failures. For an append that failed earlier,
+// of [Log.Append]. The log remembers the last 64 times that it lost appends. For one that it lost earlier,
 // Wait may return [ErrUnknownOutcome] instead of the cause.
 func (p Pending) Wait(ctx context.Context) error {
 	if p.line == nil {
@@ -214,7 +215,7 @@ func (p Pending) Wait(ctx context.Context) error {
 // starts no goroutine. Appends that are written together may share a channel, which is closed when
 // all of them are done. For the zero Pending the channel is closed.
 //
-// Done reports no error. After a loss, the log refuses appends until Wait or Sync has reported it.
+// Done reports no error. If the log has lost the append, it refuses others until Wait or Sync has reported that.
 func (p Pending) Done() <-chan struct{} {
 	if p.line == nil {
 		return commit.Over

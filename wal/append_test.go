@@ -276,7 +276,7 @@ func TestAttendedLogLeavesTheWriteToTheCaller(t *testing.T) {
 	bubble(t, Options{}, func(t *testing.T, l *testLog) {
 		owner.Attend(l.Log)
 		l.async("asked for")
-		pass(10 * commit.HandAfter)
+		pass(10 * commit.WriteAfter)
 		require.NotZero(t, l.Stats().QueuedBytes)
 		require.NoError(t, l.Sync())
 

@@ -105,7 +105,7 @@ var (
 	// wrote nothing, so the append is certainly not in the log. The next append tries again, and
 	// succeeds once the cause is gone. The error wraps the cause: too many open files (EMFILE,
 	// ENFILE), no permission for the directory (EACCES, EPERM, EROFS), a limit on the size of files
-	// (EFBIG), or an I/O error (EIO).
+	// (EFBIG), or an I/O error (EIO). As with ErrNoSpace, a Wait or a Sync must first report a lost AppendAsync.
 	ErrNotReady = tail.ErrNotReady
 
 	// ErrTooLarge: the record, batch or meta is larger than the log accepts. See

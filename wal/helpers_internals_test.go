@@ -18,8 +18,8 @@ import (
 const (
 	queueSize    = commit.QueueSize
 	queueOps     = commit.QueueOps
-	handSize     = commit.HandSize
-	handAfter    = commit.HandAfter
+	handSize     = commit.WriteSize
+	handAfter    = commit.WriteAfter
 	markAfter    = commit.MarkAfter
 	restAfter    = commit.RestAfter
 	maxLosses    = commit.MaxLosses

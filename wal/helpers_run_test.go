@@ -82,7 +82,7 @@ func withFewDescriptors(m *memfs.Mem) *vfs.Pool {
 // hangs and that no goroutine is left.
 //
 // A test needs it if a pause would change its result. On the real clock, the log writes queued
-// appends after commit.HandAfter, and a mark after commit.MarkAfter.
+// appends after commit.WriteAfter, and a mark after commit.MarkAfter.
 func bubble(t *testing.T, opts Options, f func(t *testing.T, l *testLog)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { f(t, open(t, opts)) })

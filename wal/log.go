@@ -124,7 +124,8 @@ func (l *Log) Meta() []byte {
 func (l *Log) Recovery() Report { return l.report }
 
 // Err returns nil while the log takes appends. Otherwise it returns why not:
-//   - [ErrNoSpace], [ErrNotReady]: the last append failed. The next one may succeed.
+//   - [ErrNoSpace], [ErrNotReady]: the last append failed. The next one may succeed. But if the log
+//     has lost an AppendAsync, a Wait or a Sync must first return that error.
 //   - [ErrFailed]: the log takes no more appends. The error wraps the cause.
 //   - [ErrClosed].
 //

@@ -11,9 +11,9 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
-// TruncateFront drops all records below first, and returns once that is durable. FirstLSN() is then
-// first, also after the log is opened again. To drop all records, pass LastLSN()+1. If first is
-// below FirstLSN(), TruncateFront does nothing.
+// TruncateFront drops all records below first, and returns once that is durable. Unless a [Hold] needs
+// some of them, FirstLSN() is then first, also after the log is opened again. To drop all records, pass
+// LastLSN()+1. If first is below FirstLSN(), TruncateFront does nothing.
 //
 // TruncateFront also drops the segments before record first that have only old metas, even if first
 // is FirstLSN(). So a program that changes the meta without appending should call it now and then.
@@ -80,8 +80,9 @@ func (l *Log) Reclaim(ctx context.Context) error {
 var errPassesDamage = fmt.Errorf("wal: with Options.PassDamage only TruncateFront drops records: %w", errors.ErrUnsupported)
 
 // TruncateBack drops all records above last, even if a [Hold] needs them, and returns once that is
-// durable. The next append gets the LSN last+1. If last is at or above LastLSN(), TruncateBack does
-// nothing.
+// durable. The next append gets the LSN last+1. TruncateBack follows all earlier appends, so it also
+// drops the records of an AppendAsync that LastLSN does not show yet. If no record is above last, it
+// does nothing.
 //
 // The errors are those of [Log.Append], and three more, after which no record was dropped:
 //   - [ErrTruncated]: last is below FirstLSN()-1.

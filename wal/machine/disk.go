@@ -74,7 +74,7 @@ func (d *disk) join(m *core) {
 	}
 	d.setShare(m, m.wish(0))
 	if bytes := d.wanted(d.total); bytes == 0 || !d.reserve.has(bytes) {
-		d.reserve.holdMost(bytes)
+		d.reserve.takeMost(bytes)
 	}
 }
 
@@ -144,7 +144,7 @@ func (d *disk) limitShare(m *core, bytes int64) {
 
 // resizeShare sets the share of m, if the reserve can hold it. Requires mu.
 func (d *disk) resizeShare(m *core, bytes int64) error {
-	if err := d.reserve.hold(d.wanted(d.total - d.shares[m] + bytes)); err != nil {
+	if err := d.reserve.take(d.wanted(d.total - d.shares[m] + bytes)); err != nil {
 		return err
 	}
 	d.setShare(m, bytes)
@@ -157,7 +157,7 @@ func (d *disk) release(size int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.revokeGrants()
-	d.reserve.HoldAllBut(size, d.reserve.Size())
+	d.reserve.TakeAllBut(size, d.reserve.Size())
 }
 
 // revokeGrants makes each machine ask for its share again. Requires mu.
@@ -184,7 +184,7 @@ func (d *disk) lend(extra int64) (takeBack func()) {
 	_ = d.reserve.Resize(0) // the store reports a disk that is still full
 	return func() {
 		defer d.mu.Unlock()
-		d.reserve.HoldAllBut(0, had)
+		d.reserve.TakeAllBut(0, had)
 	}
 }
 
@@ -228,7 +228,7 @@ func (d *disk) relieve() {
 		d.setShare(m, m.wish(0))
 	}
 	d.largest = largestMachine(d.set)
-	d.reserve.holdMost(d.wanted(d.total))
+	d.reserve.takeMost(d.wanted(d.total))
 }
 
 func (d *disk) saveAll(machines []*core) {

@@ -46,10 +46,10 @@ func (r *saveRoom) sizeFor(bytes int64) int64 {
 
 func (r *saveRoom) has(bytes int64) bool { return r.Size() >= r.sizeFor(bytes) }
 
-// hold gives the file the size that saves of so many bytes need. Its errors are those of an append.
-func (r *saveRoom) hold(bytes int64) error {
+// take gives the file the size that saves of so many bytes need. Its errors are those of an append.
+func (r *saveRoom) take(bytes int64) error {
 	size := r.sizeFor(bytes)
-	err := r.Hold(size)
+	err := r.Take(size)
 	switch {
 	case err == nil, errors.Is(err, wal.ErrClosed):
 		return err
@@ -59,9 +59,9 @@ func (r *saveRoom) hold(bytes int64) error {
 	return fmt.Errorf("%w: hold %d bytes for the next save: %w", wal.ErrNotReady, size, err)
 }
 
-// holdMost is hold, but takes less if the disk has less. That may be enough after a Shrink. The next grant reports an error.
-func (r *saveRoom) holdMost(bytes int64) {
-	if isFull(r.hold(bytes)) {
-		r.HoldAllBut(0, r.sizeFor(bytes))
+// takeMost is take, but accepts less if the disk has less. That may be enough after a Shrink. The next grant reports an error.
+func (r *saveRoom) takeMost(bytes int64) {
+	if isFull(r.take(bytes)) {
+		r.TakeAllBut(0, r.sizeFor(bytes))
 	}
 }

@@ -89,7 +89,7 @@ func (q *Queue) write(ctx context.Context, items [][]byte, size int64) (ID, erro
 	return w.First(), nil
 }
 
-// finishAlone waits for a write whose caller has given up. Otherwise its loss would make the log refuse all later ones.
+// finishAlone waits for a write whose caller has given up. Its bytes count as being written until then.
 func (q *Queue) finishAlone(w inner.Begun, size int64) {
 	err := w.Wait(context.Background())
 	q.endWrite(w.First(), size, err)

@@ -1,7 +1,8 @@
 // Package kind has the table of the kinds of log. A log's owner is the package that has written it. A row says how to
 // recognize that owner, who may write, what a whole copy is, and what a loss means.
 //
-// wal.Open, checkpoints, restores and walctl ask the table, and name no kind. So a new kind is a row in table.go.
+// wal.Open, checkpoints, restores and the refusals of walctl ask the table, and name no kind. So a new kind is a row in
+// table.go. If only its owner may write it, it also needs a grant in package owner.
 package kind
 
 import (

@@ -115,7 +115,7 @@ func (l *Line) findRoom(size int, t *ticket) *obstacle {
 		return nil
 	}
 	l.mu.backlog.join(t)
-	if l.mu.lead == nil || len(q.ops) == 0 {
+	if l.mu.freeLead == nil || len(q.ops) == 0 {
 		return mustWait
 	}
 	return &obstacle{kind: obstacleFull, lead: l.begin(l.take(), want{seq: nothing})}

@@ -1,7 +1,7 @@
 // Package commit is group commit: one goroutine writes and syncs the appends of many.
 //
-// No goroutine is there only to write. Each append gets a position, and enters the queue. If
-// nobody leads, the committer takes the lead. It writes all appends in the queue, syncs once, wakes
+// A caller that waits does the writing itself. Each append gets a position, and enters the queue. If
+// nobody leads, its committer takes the lead. It writes all appends in the queue, syncs once, wakes
 // the callers whose outcome is now known, and passes the lead to the oldest caller that still
 // waits. If more committers are expected soon, the lead stays free for a moment: see gather.go.
 //

@@ -10,8 +10,8 @@ import (
 
 // When the flusher works.
 const (
-	// HandAfter is how long an append stays in the queue if no caller waits for it.
-	HandAfter = time.Millisecond
+	// WriteAfter is how long an append stays in the queue if no caller waits for it.
+	WriteAfter = time.Millisecond
 	// MarkAfter is how long the log must be idle before it writes a mark, which proves that the
 	// last group is durable, and before it updates FRONT if that is due.
 	MarkAfter = 100 * time.Millisecond
@@ -131,7 +131,7 @@ func (l *Line) arm() (due, stays bool) {
 	switch at, work := l.dueAt(now); {
 	case work && at.After(now):
 		l.setTimer(at, now)
-	case work && l.mu.lead != nil:
+	case work && l.mu.freeLead != nil:
 		l.mu.due.armed = at
 		return true, true
 	default:
@@ -162,12 +162,12 @@ func (l *Line) writeAt(now time.Time) (at time.Time, work bool) {
 	switch q := &l.mu.queue; {
 	case l.mu.failed != nil, l.mu.closed, l.mu.gather.waits():
 		return at, false
-	case len(q.buf) > HandSize, l.passiveWaits(), l.syncer.Finished():
+	case len(q.buf) > WriteSize, l.passiveWaits(), l.syncer.Finished():
 		return now, true
 	case len(q.ops) > 0 && q.since.IsZero():
-		return now.Add(l.handAfter()), true
+		return now.Add(l.writeAfter()), true
 	case len(q.ops) > 0:
-		return q.since.Add(l.handAfter()), true
+		return q.since.Add(l.writeAfter()), true
 	case l.mu.syncing:
 		return at, false
 	case l.mu.written == l.mu.synced:
@@ -183,12 +183,12 @@ func (l *Line) Attend() {
 	l.flusher.attended = true
 }
 
-// handAfter returns how long an append stays in the queue if no caller waits for it. Requires mu.
-func (l *Line) handAfter() time.Duration {
+// writeAfter returns how long an append stays in the queue if no caller waits for it. Requires mu.
+func (l *Line) writeAfter() time.Duration {
 	if l.flusher.attended {
 		return MarkAfter // in a busy log, the timer for the mark ends sooner, so no append has to move it
 	}
-	return HandAfter
+	return WriteAfter
 }
 
 // passiveWaits reports whether a waiter that cannot lead needs a leader. Requires mu.
@@ -215,7 +215,7 @@ func (l *Line) restAt() (at time.Time, rests bool) {
 func (l *Line) flushDue() {
 	l.mu.Lock()
 	now := time.Now()
-	if at, work := l.dueAt(now); !work || l.mu.lead == nil || now.Before(at) {
+	if at, work := l.dueAt(now); !work || l.mu.freeLead == nil || now.Before(at) {
 		l.mu.Unlock()
 		return
 	}

@@ -29,14 +29,14 @@ func TestTruncateFrontWritesOnlyTheAppendsBeforeIt(t *testing.T) {
 		synctest.Wait()
 		l.mu.Lock()
 		l.push(record("later"), nil, false)
-		l.mu.lead = turn
+		l.mu.freeLead = turn
 		l.passLead()
 		l.mu.Unlock()
 		require.NoError(t, <-truncated)
 		require.EqualValues(t, 3, l.chain.First.Load())
 		require.EqualValues(t, 2, l.chain.Durable.Load())
 
-		time.Sleep(l.SyncAfter + HandAfter)
+		time.Sleep(l.SyncAfter + WriteAfter)
 		synctest.Wait()
 		require.EqualValues(t, 3, l.chain.Durable.Load())
 	})

@@ -127,7 +127,7 @@ func (l *Line) tick() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	g := &l.mu.gather
-	if l.mu.lead != nil && !g.since.IsZero() && time.Since(g.since) >= gatherTime+running(l.mu.waiters.durable) {
+	if l.mu.freeLead != nil && !g.since.IsZero() && time.Since(g.since) >= gatherTime+running(l.mu.waiters.durable) {
 		l.passLead()
 	}
 	g.ticking = g.used || !g.since.IsZero()
@@ -144,7 +144,7 @@ func running(n int) time.Duration {
 
 // end ends the current wait, if any: a leader takes the queue, and n others wait.
 func (g *gather) end(by leader, n int) {
-	if by == committer {
+	if by == asCommitter {
 		n++
 	}
 	if !g.since.IsZero() {
@@ -230,7 +230,7 @@ func (g *gather) mostCredit() time.Duration {
 // syncs has the durations of its fsyncs.
 func (g *gather) settle(by leader, released, n int, syncs []time.Duration) {
 	g.left = released + n
-	if by == committer {
+	if by == asCommitter {
 		g.left++
 	}
 	g.overlaps = max(g.overlaps-1, 0)

@@ -34,9 +34,9 @@ func TestGatheringLosesLittleTime(t *testing.T) {
 							others++
 						}
 					}
-					g.end(committer, others)
+					g.end(asCommitter, others)
 					pass(20 * time.Millisecond)
-					g.settle(committer, others, 1-others, nil)
+					g.settle(asCommitter, others, 1-others, nil)
 				}
 				return n, waits
 			}
@@ -57,11 +57,11 @@ func TestGatheringGoesOnSoonAfterAStopOfTheProcess(t *testing.T) {
 		g := gather{expected: 2}
 		g.begin()
 		pass(time.Hour)
-		g.end(committer, 1)
-		g.settle(committer, 1, 0, nil)
+		g.end(asCommitter, 1)
+		g.settle(asCommitter, 1, 0, nil)
 		require.Equal(t, 1, g.expected)
 		pass(2 * time.Minute)
-		g.settle(committer, 1, 0, nil)
+		g.settle(asCommitter, 1, 0, nil)
 		require.Equal(t, 2, g.expected, "it waits for nobody")
 	})
 }
@@ -74,7 +74,7 @@ func TestCommitterThatMissesOneWaitIsStillExpected(t *testing.T) {
 		wait := func(others int) {
 			g.begin()
 			g.over = others == 0
-			g.end(committer, others)
+			g.end(asCommitter, others)
 		}
 		for range gatherProof {
 			wait(1)
@@ -89,15 +89,15 @@ func TestCommitterThatMissesOneWaitIsStillExpected(t *testing.T) {
 func TestFewMoreCommittersAreExpectedOnceTheyAreSteady(t *testing.T) {
 	g := gather{expected: 64}
 	for range 2 * gatherSteady {
-		g.settle(committer, 64, 0, nil)
+		g.settle(asCommitter, 64, 0, nil)
 		require.Equal(t, 64, g.expected, "one more in every other turn")
-		g.settle(committer, 63, 0, nil)
+		g.settle(asCommitter, 63, 0, nil)
 	}
 	for range gatherSteady {
-		g.settle(committer, 64, 0, nil)
+		g.settle(asCommitter, 64, 0, nil)
 	}
 	require.Equal(t, 65, g.expected, "one more in each turn")
-	g.settle(committer, 79, 0, nil)
+	g.settle(asCommitter, 79, 0, nil)
 	require.Equal(t, 80, g.expected, "many more")
 }
 
@@ -106,8 +106,8 @@ func slowWait(g *gather, late time.Duration) {
 	others := g.expected - 1
 	g.begin()
 	pass(late)
-	g.end(committer, others)
-	g.settle(committer, others, 0, nil)
+	g.end(asCommitter, others)
+	g.settle(asCommitter, others, 0, nil)
 }
 
 func TestLongGatheringSurvivesAShortStall(t *testing.T) {
@@ -143,9 +143,9 @@ func TestPauseOfGatheringEndsForALargerLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := gather{expected: 8, left: 8}
 		slowWait(&g, time.Second)
-		g.settle(committer, 15, 0, nil)
+		g.settle(asCommitter, 15, 0, nil)
 		require.Equal(t, 1, g.expected, "twice the committers")
-		g.settle(committer, 16, 0, nil)
+		g.settle(asCommitter, 16, 0, nil)
 		require.Equal(t, 17, g.expected, "more than twice")
 	})
 }
@@ -159,8 +159,8 @@ func crowdComes(l *Line, within time.Duration) bool {
 		l.gathers(g.expected/2 + 1)
 		pass(within / 2)
 	}
-	g.end(committer, g.expected-1)
-	g.settle(committer, g.expected-1, 0, nil)
+	g.end(asCommitter, g.expected-1)
+	g.settle(asCommitter, g.expected-1, 0, nil)
 	return waits
 }
 
@@ -190,7 +190,7 @@ func TestCrowdThatIsSlowerThanASyncTakesTurns(t *testing.T) {
 func TestFirstCrowdSurvivesTheStallsOfItsStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := gather{credit: gatherCredit}
-		g.settle(committer, 255, 0, nil)
+		g.settle(asCommitter, 255, 0, nil)
 		for range 4 {
 			slowWait(&g, 2*time.Millisecond)
 		}
@@ -203,7 +203,7 @@ func TestWaitThatATruncationEndsIsNoLoss(t *testing.T) {
 		g := gather{expected: 1024}
 		g.begin()
 		pass(500 * time.Microsecond)
-		g.end(proxy, 500)
+		g.end(asProxy, 500)
 		require.Equal(t, 1024, g.expected)
 	})
 }
@@ -213,7 +213,7 @@ func TestSmallLossAfterAPauseBeginsNoOther(t *testing.T) {
 		g := gather{expected: 8, left: 8}
 		slowWait(&g, 5*time.Millisecond)
 		pass(time.Second)
-		g.settle(committer, 7, 0, nil)
+		g.settle(asCommitter, 7, 0, nil)
 		slowWait(&g, 100*time.Microsecond)
 		require.Equal(t, 8, g.expected)
 	})

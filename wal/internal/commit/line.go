@@ -62,24 +62,24 @@ type Events struct {
 //
 // # The states of an append
 //
-//			waiting ──> queued ──> taken ──> written ──> durable
-//			   │          │          │          │
-//			refused      lost    lost, or    unknown
-//			                      unknown
-//
-//		  - Waiting: the append has no LSN yet. It waits for room in the queue (backlog), for space on the disk (stall), or for
-//		    an append that its truncation depends on. An error here concerns no other append. See admit.go.
-//		  - Queued: it has its position and its LSNs, and the queue has a copy of it. Its caller can no longer take it back.
-//		  - Taken: a leader has taken the whole queue, and writes it without the lock. New appends fill the next queue.
-//		  - Written: the operating system has it. In a relaxed log, readers see it, and Append returns.
-//		  - Durable: a sync has covered it. This is the commit point. In any other log, readers see it now, and Append returns.
-//		  - Lost: the disk was full, or no segment could be made. The append and all later ones are not in the log, and new
-//		    appends get their LSNs. The log goes on. See losses.go. If the tail cannot clear a part that it has written, as on
-//	    a full copy-on-write file system, the callers get ErrUnknownOutcome.
-//		  - Unknown: a write or a sync has failed, and so has the log, until it is opened again. The appends that were passed to
-//		    a write and are not durable may be in the log. Later ones are certainly not.
+//	waiting --> queued --> taken --> written --> durable
+//	   |          |          |          |
+//	refused      lost     lost or    unknown
+//	                      unknown
 //
 // An append does not store its state. Line.outcome finds it from its position.
+//
+//   - Waiting: the append has no LSN yet. It waits for room in the queue (backlog), for space on the disk (stall), or for
+//     an append that its truncation depends on. An error here concerns no other append. See admit.go.
+//   - Queued: it has its position and its LSNs, and the queue has a copy of it. Its caller can no longer take it back.
+//   - Taken: a leader has taken the whole queue, and writes it without the lock. New appends fill the next queue.
+//   - Written: the operating system has it. In a relaxed log, readers see it, and Append returns.
+//   - Durable: a sync has covered it. This is the commit point. In any other log, readers see it now, and Append returns.
+//   - Lost: the disk was full, or no segment could be made. The append and all later ones are not in the log, and new
+//     appends get their LSNs. The log goes on: see losses.go. If the tail cannot clear a part that it has written, as on
+//     a full copy-on-write file system, the callers get ErrUnknownOutcome.
+//   - Unknown: a write or a sync has failed, and so has the log, until it is opened again. The appends that were passed to
+//     a write and are not durable may be in the log. Later ones are certainly not.
 //
 // # Invariants
 //
@@ -102,7 +102,8 @@ type Events struct {
 //
 // With hundreds of committers, these visits and wake-ups limit the rate. But a queue needs only one caller that can lead. So
 // its first committer becomes a waiter, and the later ones become riders: they are counted, park at one gate, and are woken
-// by one call. A caller whose context can end is always a waiter, and so is each caller of a relaxed log. See riders.go.
+// by one call. Three kinds of caller never ride: one whose context can end, one of Begin, which does other work before it
+// parks, and any caller of a relaxed log. See riders.go.
 type Line struct {
 	// Set by New, then read-only.
 	Config
@@ -121,7 +122,7 @@ type Line struct {
 		waiters waiters
 		queue   queue // appends that no leader has taken
 
-		lead       *lead   // nil: a goroutine has it
+		freeLead   *lead   // the lead, while nobody leads; otherwise nil
 		turnRiders riders  // of the turn
 		notice     *waiter // the newest one that Done has made
 		gather     gather
@@ -157,9 +158,9 @@ type Line struct {
 func New(c Config, ch *chain.Chain, t *tail.Tail) *Line {
 	l := &Line{Config: c, chain: ch, supply: t.Supply(), syncer: t.Syncer(), edge: t.Edge()}
 	l.room.L = &l.mu
-	l.mu.lead = &lead{Tail: t}
+	l.mu.freeLead = &lead{Tail: t}
 	l.mu.next = ch.Last.Load() + 1
-	l.mu.due.note(l.mu.lead, t.State()) // a recovery may have written, and FRONT must name its segment
+	l.mu.due.note(l.mu.freeLead, t.State()) // a recovery may have written, and FRONT must name its segment
 	c.Events.Turn(t.TakeCounts(), -1)
 	l.mu.queue.clear()
 	l.mu.spare.clear()

@@ -38,7 +38,7 @@ func TestLeadPassesOverAWaiterThatMayLeave(t *testing.T) {
 		began := time.Now()
 		l.mu.Lock() // nobody can leave the list
 		cancel()
-		l.mu.lead = lead
+		l.mu.freeLead = lead
 		l.passLead()
 		l.mu.Unlock()
 		if err := <-left; err != nil { // nil: the next leader was quicker than the context

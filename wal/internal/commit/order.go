@@ -30,7 +30,7 @@ func (l *Line) append(e Entry, w want) (Place, error) {
 	return p, err
 }
 
-// AppendAsync puts a copy of e into the queue and returns. The log writes e within about HandAfter.
+// AppendAsync puts a copy of e into the queue and returns. The log writes e within about WriteAfter.
 // Wait returns once e is durable. AppendAsync waits only for room in the queue and, on a full disk,
 // for space. A truncation may also wait for earlier appends. If ctx ends during such a wait, the error is
 // that of ctx. After an error e is not in the log and will not appear.
@@ -147,14 +147,14 @@ func (l *Line) noteQueued(waits bool) {
 		l.noteWaited()
 		return
 	}
-	if !q.since.IsZero() && len(q.buf) <= HandSize {
+	if !q.since.IsZero() && len(q.buf) <= WriteSize {
 		return
 	}
 	now := time.Now()
 	if q.since.IsZero() {
 		q.since = now
 	}
-	if l.mu.lead != nil {
+	if l.mu.freeLead != nil {
 		l.wakeFlusher(now)
 	}
 }

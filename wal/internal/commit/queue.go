@@ -16,9 +16,9 @@ const (
 	// takes 72 bytes in addition to its data.
 	QueueOps = 16 << 10
 
-	// HandSize is how many bytes of the queue make the flusher write at once, instead of after
-	// HandAfter. The OS then copies them while more appends are queued.
-	HandSize = 256 << 10
+	// WriteSize is how many bytes of the queue make the flusher write at once, instead of after
+	// WriteAfter. The OS then copies them while more appends are queued.
+	WriteSize = 256 << 10
 )
 
 // queue has the appends that the next leader writes. It does not know segments and offsets: the

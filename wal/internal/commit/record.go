@@ -61,5 +61,5 @@ func (l *Line) mayRide(size int) bool {
 	case !q.hasCapacity(size):
 		return false
 	}
-	return l.mu.lead == nil || l.gathers(l.mu.waiters.durable+1)
+	return l.mu.freeLead == nil || l.gathers(l.mu.waiters.durable+1)
 }

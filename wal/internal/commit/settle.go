@@ -32,7 +32,7 @@ func (l *Line) conclude(t *lead, w want) (wakeList, step) {
 	if l.Relaxed && l.mu.failed == nil && (t.durable || now.Behind || l.syncWanted()) {
 		l.mu.syncing = t.StartSync()
 	}
-	l.mu.lead = t
+	l.mu.freeLead = t
 	if !l.gathers(l.mu.waiters.durable) {
 		next := l.nextLeader()
 		if next != nil {

@@ -34,8 +34,8 @@ type turn struct {
 type leader uint8
 
 const (
-	proxy     leader = iota // for others, or for a call that is no append
-	committer               // for an append that it waits for
+	asProxy     leader = iota // for others, or for a call that is no append
+	asCommitter               // for an append that it waits for
 )
 
 // step is what a caller does next. It writes if it has the lead, waits if there is a waiter or a gate,
@@ -79,7 +79,7 @@ func (l *Line) nextStep(w want) step {
 	if known, err := l.outcome(w); known {
 		return step{err: err}
 	}
-	free := l.mu.lead != nil && !l.isSyncing(w) && !(w.durable && l.gathers(l.mu.waiters.durable+1))
+	free := l.mu.freeLead != nil && !l.isSyncing(w) && !(w.durable && l.gathers(l.mu.waiters.durable+1))
 	if free && !w.passive {
 		return step{lead: l.begin(l.take(), w)}
 	}
@@ -141,7 +141,7 @@ func (l *Line) acquire(ctx context.Context, begin func(*lead) error) (*lead, err
 		}
 	}
 	if err := begin(t); err != nil {
-		l.mu.lead = t
+		l.mu.freeLead = t
 		l.passLead()
 		return nil, err
 	}
@@ -213,8 +213,8 @@ func (l *Line) leadAndSyncAfter(seq uint64, f func(t *tail.Tail, q *tail.Request
 
 // take returns the lead, or nil if a goroutine has it. Requires mu.
 func (l *Line) take() *lead {
-	t := l.mu.lead
-	l.mu.lead = nil
+	t := l.mu.freeLead
+	l.mu.freeLead = nil
 	return t
 }
 
@@ -222,9 +222,9 @@ func (l *Line) take() *lead {
 func (l *Line) begin(t *lead, w want) *lead {
 	l.awaitRiders()
 	q := &l.mu.queue
-	t.turn = turn{leader: committer, waited: q.waited, durable: w.durable || l.syncWanted()}
+	t.turn = turn{leader: asCommitter, waited: q.waited, durable: w.durable || l.syncWanted()}
 	if w.seq == nothing {
-		t.leader = proxy
+		t.leader = asProxy
 	}
 	t.Work = tail.Work{Buf: q.buf, Ops: q.ops, Sync: t.durable && !l.Relaxed}
 	l.mu.taken = l.mu.seq
@@ -240,6 +240,6 @@ func (l *Line) begin(t *lead, w want) *lead {
 
 // beginOther begins a turn that writes no appends.
 func (t *lead) beginOther() {
-	t.turn = turn{leader: proxy}
+	t.turn = turn{leader: asProxy}
 	t.Work = tail.Work{}
 }

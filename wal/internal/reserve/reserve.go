@@ -69,7 +69,7 @@ func (r *File) Fill(size int64) error {
 // come too early, and the reserve would take the space back before the next one.
 func (r *File) Empty() {
 	had := r.size.Load()
-	err := r.Hold(0)
+	err := r.Take(0)
 	if err != nil || r.inPlace { // the next write reports a disk that is still full
 		return
 	}
@@ -80,8 +80,8 @@ func (r *File) Empty() {
 	}
 }
 
-// Hold is Resize, but on a full disk it also takes the space that the log can spare.
-func (r *File) Hold(size int64) error {
+// Take is Resize, but on a full disk it also takes the space that the log can spare.
+func (r *File) Take(size int64) error {
 	err := r.Resize(size)
 	if vfs.IsNoSpace(err) {
 		_ = r.log.WithRoom(func() error { // an append reports a log that has failed
@@ -92,8 +92,8 @@ func (r *File) Hold(size int64) error {
 	return err
 }
 
-// HoldAllBut gives the file the largest size up to most that leaves room for an append of so many bytes.
-func (r *File) HoldAllBut(bytes, most int64) {
+// TakeAllBut gives the file the largest size up to most that leaves room for an append of so many bytes.
+func (r *File) TakeAllBut(bytes, most int64) {
 	var size int64
 	if space, err := vfs.SpaceOf(r.log.FS, r.log.Dir); err == nil {
 		size = r.size.Load() + space.Free - r.keepFree - appendRoom - bytes

@@ -95,7 +95,7 @@ func TestSizeShowsTheSpaceOnBtrfs(t *testing.T) {
 			require.NoError(t, r.Resize(size))
 			require.GreaterOrEqual(t, r.Size(), size)
 		} else {
-			r.HoldAllBut(0, size)
+			r.TakeAllBut(0, size)
 			require.LessOrEqual(t, r.Size(), size)
 		}
 		require.InDelta(t, size, r.Size(), float64(max(64<<10, size/32)))

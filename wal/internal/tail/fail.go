@@ -11,7 +11,8 @@ import (
 
 // This file handles failed writes.
 
-// Errors that do not end the log. Package wal says what each of them means to a caller.
+// The first two errors do not end the log. The third mostly comes with a failure, which does. Package wal says what each of
+// them means to a caller.
 var (
 	ErrNoSpace        = errors.New("wal: no space")
 	ErrNotReady       = errors.New("wal: not ready")
