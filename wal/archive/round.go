@@ -122,6 +122,7 @@ func (a *Archiver) warnOfTakeover() {
 // reached notes that the tip is a part of img, and lets the log drop the segments before it.
 func (a *Archiver) reached(img *inner.Image) {
 	a.writer.joined = true
+	a.log.ForgetExcess()
 	a.progress.reached(a.writer.tip, img.Epoch)
 	if err := a.log.Release(a.writer.tip.End.ID); err != nil && !errors.Is(err, wal.ErrClosed) {
 		a.opts.Logger.Warn("archive: the log could not drop the segments that it has kept for the archive", "err", err)

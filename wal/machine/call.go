@@ -80,7 +80,7 @@ type call struct {
 	records [][]byte
 	apply   func(lsn wal.LSN, record []byte) error // requires view
 	size    int64                                  // bytes that the records count as
-	losses  uint64                                 // disk.losses before its append
+	losses  uint64                                 // inner.Log.Losses before its append
 	taken   bool                                   // it is in a run; under core.mu
 	ended   atomic.Bool                            // its run has ended
 	err     error                                  // set before ended

@@ -87,7 +87,8 @@ type Events struct {
 //     caller waits for a position, and never for an LSN.
 //   - synced <= written <= taken <= seq. These move past lost appends too, so a loss counts first.
 //   - The files have the appends in the order of their positions. Since a loss takes all later appends, LSNs have no gap.
-//   - There is one lead. Only the goroutine that has it calls the Tail.
+//   - There is one lead. Only the goroutine that has it writes groups. In a relaxed log it passes the syncs, and the
+//     writes of FRONT, to the tail's Syncer.
 //   - No goroutine calls the file system while it holds mu. So a slow disk keeps no append from being queued.
 //   - Each turn ends in settle, also after an error. settle wakes each caller whose outcome is known. If work is left, it
 //     gives the lead to a waiter or wakes the flusher, unless the timer of a gather runs. This guarantees that no caller

@@ -1,6 +1,7 @@
 package inner
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
@@ -23,7 +24,7 @@ func (b *Begun) First() segment.LSN { return b.begun.First }
 func (b *Begun) Wait(ctx context.Context) error { return b.begun.Wait(ctx) }
 
 // Begin appends one record or more in one step, and returns before they are written. It copies them, and puts prefix before
-// each. ctx works as in wal.Log.AppendContext, except that Begin ignores it unless it has to wait.
+// each. ctx works as in wal.Log.AppendContext, except that a single record heeds it only if it has to wait.
 //
 // The caller must call Wait at once, with the same ctx. It already counts as waiting, so other appends may depend on it.
 func (l *Log) Begin(ctx context.Context, prefix []byte, records [][]byte) (Begun, error) {
@@ -47,7 +48,7 @@ func (l *Log) beginBatch(ctx context.Context, prefix []byte, records [][]byte) (
 	for _, data := range records {
 		b.AddParts(prefix, data)
 	}
-	if err := l.limits.Batch(b); err != nil {
+	if err := cmp.Or(l.limits.Batch(b), ctx.Err()); err != nil {
 		return Begun{}, err
 	}
 	return l.begin(ctx, &commit.Entry{Batch: &b.Batch})

@@ -1,6 +1,7 @@
 package inner_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -66,6 +67,16 @@ func TestPrefixCountsForTheLimitOfARecord(t *testing.T) {
 		_, err := put(t, log, records...)
 		require.ErrorIs(t, err, wal.ErrTooLarge)
 	}
+	require.Empty(t, shown(t, log))
+}
+
+func TestBatchWhoseContextHasEndedIsNotAppended(t *testing.T) {
+	log := open(t, waltest.New(4096), wal.Options{})
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, err := inner.Of(log).Begin(ctx, nil, [][]byte{nil, nil})
+	require.ErrorIs(t, err, context.Canceled)
+	require.NoError(t, log.Sync())
 	require.Empty(t, shown(t, log))
 }
 

@@ -8,7 +8,8 @@ import (
 )
 
 // Source shows a log to one continuous copy: as segments with their bytes, where the public methods show records. Until
-// Close, a writable log drops no segment that the copy lacks. image.go has the methods that read the log.
+// Close, a writable log drops no segment that the copy lacks, within the limit of NewSource. image.go has the methods that
+// read the log.
 type Source struct {
 	*Log
 	hold *chain.SegmentHold
@@ -48,12 +49,14 @@ func (s *Source) Behind(id uint64, length int64) (n int64) {
 	return n
 }
 
-// Exceeded reports whether the log has dropped held segments because of the limit of NewSource, since the last Release.
+// Exceeded reports whether the log has dropped held segments because of the limit of NewSource, since ForgetExcess.
 func (s *Source) Exceeded() bool { return s.hold.Exceeded.Load() }
+
+// ForgetExcess is for a copy that has joined the log again.
+func (s *Source) ForgetExcess() { s.hold.Exceeded.Store(false) }
 
 // Release says that the copy has all segments before the one with that id. If the log has only held them, it drops them now.
 func (s *Source) Release(id uint64) error {
-	s.hold.Exceeded.Store(false)
 	s.hold.From.Store(id)
 	if s.IsReadOnly() {
 		return nil
