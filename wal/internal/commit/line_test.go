@@ -63,7 +63,7 @@ func (l lateLocker) Lock() {
 }
 
 // A small append comes while a large batch has been woken and does not run yet. The batch then
-// leaves the door and orders nothing, and no leader follows it.
+// leaves the backlog and orders nothing, and no leader follows it.
 func TestLargeBatchThatIsRefusedLetsTheNextOneThrough(t *testing.T) {
 	for _, relaxed := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
