@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/klauspost/compress v1.20.5
-	github.com/tidemark/tidemark v0.0.0-20270104222204-aea23994b1a2
+	github.com/tidemark/tidemark v0.0.0-20270105095642-f75582f1c14e
 	github.com/stretchr/testify v1.12.1
 )
 

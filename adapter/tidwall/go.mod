@@ -3,7 +3,7 @@ module github.com/tidemark/tidemark/adapter/tidwall
 go 1.25.0
 
 require (
-	github.com/tidemark/tidemark v0.0.0-20270104222204-aea23994b1a2
+	github.com/tidemark/tidemark v0.0.0-20270105095642-f75582f1c14e
 	github.com/stretchr/testify v1.12.1
 	github.com/tidwall/wal v1.2.1
 )
