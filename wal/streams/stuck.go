@@ -121,7 +121,7 @@ func (s *Set) belowStuck(c *census, n int) int {
 	return n
 }
 
-// lookEvery returns when the cleaner must work although nothing has changed; 0: never. The caller has its turn.
+// lookEvery returns when the cleaner must work although nothing has changed; 0: never. Requires cleaner.working.
 func (s *Set) lookEvery() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

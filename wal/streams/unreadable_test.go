@@ -51,8 +51,9 @@ func stuckWorld(t *testing.T, logged *bytes.Buffer) (w *world, file string) {
 	w.ok(w.log.Rotate())
 	page := badpage.With(t, w.disk, "set", "<idle>")
 	page.Fail(w.disk)
+	w.spin() // first, so that the cleaner wants to drop all segments with records of "other" when it meets the bad page
 	resume()
-	w.spin()
+	synctest.Wait()
 	return w, page.Path
 }
 
