@@ -140,6 +140,9 @@ const (
 	// An idle file stays open for idleFor, or up to twice as long.
 	idleFor = time.Second
 
+	// Times that are so far apart are of two clocks. That of a bubble begins in the year 2000.
+	otherClock = 365 * 24 * time.Hour
+
 	// Calls wait for a descriptor for maxWait. They try again at least every maxPause.
 	maxWait  = time.Second
 	maxPause = 10 * time.Millisecond
@@ -257,14 +260,16 @@ func (d *descriptors) sweepFor(written bool, suspend func(*pooledFile) bool) boo
 
 // use marks f as used.
 func (d *descriptors) use(f *pooledFile) {
+	now := time.Now().UnixNano()
+	f.usedAt.Store(now)
 	f.used.Store(true)
-	d.closeLater()
+	d.closeLater(now)
 }
 
 // closeLater starts the timer of closeIdle, unless it runs. If the clock was set back, it starts
 // another one.
-func (d *descriptors) closeLater() {
-	now, next := time.Now().UnixNano(), d.sweep.Load()
+func (d *descriptors) closeLater(now int64) {
+	next := d.sweep.Load()
 	if (now >= next || next > now+int64(idleFor)) && d.sweep.CompareAndSwap(next, now+int64(idleFor)) {
 		time.AfterFunc(idleFor, d.closeIdle)
 	}
@@ -273,19 +278,23 @@ func (d *descriptors) closeLater() {
 // closeIdle closes the read-only files that were not used since its last call. A file for writing
 // keeps its descriptor until another file needs it. Otherwise the next write may fail, since the
 // sockets of the process may have taken all descriptors.
+//
+// closeIdle also leaves a file that was used on another clock. It belongs to a bubble of testing/synctest, which has
+// its own timer. To take its lock from outside would end the process.
 func (d *descriptors) closeIdle() {
 	d.mu.Lock()
 	open := slices.Clone(d.open)
 	d.mu.Unlock()
+	now := time.Now().UnixNano()
 	again := false
 	for _, f := range open {
 		if f.used.Swap(false) {
 			again = true
-		} else if f.mode == ReadOnly {
+		} else if f.mode == ReadOnly && time.Duration(now-f.usedAt.Load()).Abs() < otherClock {
 			f.suspend(false)
 		}
 	}
 	if again {
-		d.closeLater()
+		d.closeLater(now)
 	}
 }

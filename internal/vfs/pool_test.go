@@ -216,6 +216,28 @@ func TestIdleFilesAreClosed(t *testing.T) {
 	})
 }
 
+// The timer of an earlier test may fire while a later one uses the same Pool in a bubble.
+func TestTimerOutsideABubbleLeavesItsFilesAlone(t *testing.T) {
+	p, tr := pooled(memfs.NewMem(), 100)
+	require.NoError(t, newFile(t, p, "a", "A").Close())
+	opened, swept := make(chan struct{}), make(chan struct{})
+	go func() {
+		<-opened
+		p.CloseIdle() // clears the mark
+		p.CloseIdle()
+		close(swept)
+	}()
+	synctest.Test(t, func(t *testing.T) {
+		f, err := p.Open("a", vfs.ReadOnly)
+		require.NoError(t, err)
+		tr.Take()
+		close(opened)
+		<-swept
+		require.Empty(t, tr.Take())
+		require.NoError(t, f.Close())
+	})
+}
+
 func TestMostIdleFilesAreClosedAtOnce(t *testing.T) {
 	p, tr := pooled(memfs.NewMem(), 2)
 	for _, name := range []string{"a", "b", "c", "d"} {

@@ -17,10 +17,11 @@ type pooledFile struct {
 	// users is the number of calls that use base, plus fileOpen while base is open for new calls.
 	// Then a call adds itself without mu, and base stays open until the call subtracts itself.
 	// Without fileOpen, a call needs mu to begin. Adding or removing fileOpen needs mu too.
-	users atomic.Int64
-	base  File        // nil: closed until the next call
-	used  atomic.Bool // since the hand of the Pool last came by
-	slot  int         // its index in descriptors.open; under descriptors.mu
+	users  atomic.Int64
+	base   File         // nil: closed until the next call
+	used   atomic.Bool  // since the hand of the Pool last came by
+	usedAt atomic.Int64 // when used was set, in nanoseconds since 1970
+	slot   int          // its index in descriptors.open; under descriptors.mu
 
 	mu     mutex
 	name   string
