@@ -3,7 +3,7 @@ module github.com/tidemark/tidemark/adapter/tidwall
 go 1.25.0
 
 require (
-	github.com/tidemark/tidemark v0.0.0-20270105101053-3152d3d1c680
+	github.com/tidemark/tidemark v0.0.0-20270105105712-148826a46da5
 	github.com/stretchr/testify v1.12.1
 	github.com/tidwall/wal v1.2.1
 )
