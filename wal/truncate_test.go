@@ -283,18 +283,24 @@ func TestTruncationsAreDurableOnReturn(t *testing.T) {
 // TestResetTakesNoHarmFromATruncateFrontCalledBeforeIt: both wait for the same sync.
 // The truncation drops nothing that is appended after the reset.
 func TestResetTakesNoHarmFromATruncateFrontCalledBeforeIt(t *testing.T) {
-	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
+	for _, c := range []struct {
+		policy SyncPolicy
+		queued int // appends before the truncation. With one, it writes the whole queue, and so finds the reset done
+	}{{SyncAlways, 0}, {SyncAlways, 1}, {SyncInterval, 0}, {SyncNone, 0}} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newGate(memfs.NewMem())
-			l := open(t, Options{FS: g, Sync: policy}).fill(60)
+			l := open(t, Options{FS: g, Sync: c.policy}).fill(60)
 			g.shut(t, on(vfs.Sync), nil)
 			begin(func() error { return second(l.Append([]byte("hangs in its sync"))) })
+			for range c.queued {
+				require.NoError(t, second(l.AppendAsync([]byte("queued"))))
+			}
 			truncated := begin(func() error { return l.TruncateFront(50) })
 			reset := begin(func() error { return l.Reset(5) })
 			for range 60 {
 				require.NoError(t, second(l.AppendAsync([]byte("new"))))
 			}
-			if h, err := l.Hold("reader", 5); policy == SyncAlways {
+			if h, err := l.Hold("reader", 5); c.policy == SyncAlways {
 				require.NoError(t, err)
 				h.Release() // it would bind the truncation
 			} else {
