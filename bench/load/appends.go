@@ -56,6 +56,9 @@ type Running struct {
 
 	least int64  // bytes. closedLoop goes on after For until it has appended as many
 	warm  func() // called after the warm-up; nil: nothing
+
+	// What a client of closedLoop does before each append. That time is not latency. nil: nothing.
+	before func(client int, rng *rand.Rand)
 }
 
 // reopen closes the log and opens it again. It returns how long the opening took.
@@ -140,6 +143,10 @@ func closedLoop(r *Running, n, largest int, size func(*rand.Rand) int) (Result, 
 			start := time.Now()
 			end, least := start.Add(d), float64(r.least)/float64(n)*d.Seconds()/r.For.Seconds()
 			for at := start; at.Before(end) || float64(sum) < least; {
+				if r.before != nil {
+					r.before(c, p.rng)
+					at = time.Now()
+				}
 				data := p.next(size(p.rng))
 				if err := r.Log.Append(data); err != nil {
 					return err

@@ -35,7 +35,7 @@ func Flags(set *flag.FlagSet) *Command {
 		run:    set.String("run", ".", "run the workloads that match this `REGEXP`"),
 		only:   set.String("target", ".", "measure the logs that match this `REGEXP`, and the first one"),
 		rounds: set.Int("rounds", 0, "how many rounds; 0: 7, but streams have their own numbers"),
-		length: set.Duration("for", 0, "how long each log works in a round, after a warm-up of a fifth of that; 0: 5s, but less for streams"),
+		length: set.Duration("for", 0, "how long each log works in a round, after a warm-up of a fifth of that; 0: 5s, but less for streams and callers"),
 		json:   set.String("json", "", "write all rounds to this `FILE`"),
 		from:   set.String("from", "", "measure nothing; report the rounds in these `FILES` of -json together, separated by commas"),
 		cpu:    set.String("cpuprofile", "", "write a CPU profile to this `FILE`"),

@@ -65,13 +65,30 @@ const countEvery = 64
 
 func (t *truncated) Append(data []byte) error {
 	lsn, err := t.log.Append(data)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case len(data) > CommonSize:
-		return t.grew(len(data))
+	}
+	return t.count(lsn, len(data))
+}
+
+func (t *truncated) AppendContext(ctx context.Context, data []byte) error {
+	p, err := t.log.AppendContext(ctx, 0, data)
+	if err == nil {
+		err = p.Wait(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return t.count(p.Last, len(data))
+}
+
+// count counts a record of size bytes towards the next truncation.
+func (t *truncated) count(lsn wal.LSN, size int) error {
+	switch {
+	case size > CommonSize:
+		return t.grew(size)
 	case lsn%countEvery == 0:
-		return t.grew(countEvery * len(data))
+		return t.grew(countEvery * size)
 	}
 	return nil
 }

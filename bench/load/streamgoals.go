@@ -3,6 +3,7 @@ package load
 import (
 	"fmt"
 	"io"
+	"slices"
 	"text/tabwriter"
 	"time"
 )
@@ -18,8 +19,8 @@ func judge(what, goal string, met bool, format string, figures ...any) verdict {
 	return v
 }
 
-// moreGoals writes the goals of the workloads of [Streams], [Encryption] and [Archive] that were
-// measured, as [Report.Goals] does.
+// moreGoals writes the goals of the workloads of [Streams], [Encryption], [Archive] and [Callers]
+// that were measured, as [Report.Goals] does.
 func (r *Report) moreGoals(w io.Writer) error {
 	judges := map[string]func(Measured) []verdict{
 		streamAppends: appendGoals, streamSeparate: separateGoals, streamReclaim: reclaimGoals,
@@ -31,7 +32,7 @@ func (r *Report) moreGoals(w io.Writer) error {
 				fmt.Fprintf(t, "streams: %s\t%s\t%s\t%s\n", v.what, v.goal, v.measured, v.mark)
 			}
 		}
-		for _, v := range append(encryptionVerdicts(m), archiveVerdicts(m)...) {
+		for _, v := range slices.Concat(encryptionVerdicts(m), archiveVerdicts(m), callersVerdicts(m)) {
 			fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", v.what, v.goal, v.measured, v.mark)
 		}
 	}

@@ -6,7 +6,10 @@
 // that the machine can do.
 package load
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // Target is a log to measure.
 type Target struct {
@@ -46,6 +49,12 @@ type Log interface {
 	Append(data []byte) error
 
 	Close() error
+}
+
+// ContextAppender appends with a context. A log that lacks it is not left out, but does its usual Append.
+type ContextAppender interface {
+	// AppendContext returns when the record is durable, or when ctx ends.
+	AppendContext(ctx context.Context, data []byte) error
 }
 
 // Batcher appends several records at once.

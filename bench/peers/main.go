@@ -29,6 +29,7 @@ func main() {
 	c := load.Flags(flag.CommandLine)
 	svg := flag.String("svg", "", "draw the chart of durable appends to this `FILE`")
 	flag.Parse()
+	c.More = load.Callers(pebble(true))
 	rep, err := c.Run(os.Stdout, load.Tidemark("tidemark", wal.Options{}), peers()...)
 	if err == nil && rep != nil && *svg != "" {
 		err = chart(rep, *svg)

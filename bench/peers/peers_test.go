@@ -42,6 +42,29 @@ func TestEveryPeerDoesItsWork(t *testing.T) {
 	}
 }
 
+func TestBothLogsServeEveryKindOfCaller(t *testing.T) {
+	all := load.Callers(pebble(true))
+	for i := range all {
+		all[i].Options.SegmentSize = 64 << 10
+	}
+	rep, err := load.Run(load.Plan{Dir: t.TempDir(), Workloads: all, Rounds: 2, For: 5 * time.Millisecond})
+	if err != nil {
+		t.Fatal(err)
+	}
+	names := map[string]bool{}
+	for _, m := range rep.Measured {
+		names[m.Workload] = true
+		for _, target := range []string{"tidemark, truncated", "pebble, recycled files"} {
+			if m.Rounds[1].Results[target].Records == 0 {
+				t.Errorf("%s did nothing of %s; left out: %v", target, m.Workload, m.Left)
+			}
+		}
+	}
+	if len(names) != 18 {
+		t.Errorf("the workloads have %d names, want 18", len(names))
+	}
+}
+
 // Only a target without durable appends is left out.
 func TestChartShowsEveryTarget(t *testing.T) {
 	rep := &load.Report{Targets: []string{"tidemark", "another", "idle"}}
