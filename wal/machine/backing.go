@@ -28,8 +28,8 @@ type backing interface {
 	Err() error
 	Close() error
 
-	// append appends the records as one batch, and does not wait for the disk. The caller must do that at once.
-	append(ctx context.Context, records [][]byte) (pending, error)
+	// append appends the records as one batch, and fills in p. The caller must call p.wait at once, and take no lock before.
+	append(ctx context.Context, records [][]byte, p *pending) error
 
 	// setRoot sets the root and appends the records, as one batch. It returns their first LSN once that is durable.
 	setRoot(root machinefmt.Root, records ...[]byte) (wal.LSN, error)
@@ -83,9 +83,10 @@ type ownLog struct {
 	inner *inner.Log
 }
 
-func (l *ownLog) append(ctx context.Context, records [][]byte) (pending, error) {
-	begun, err := l.inner.Begin(ctx, nil, records)
-	return pending{first: begun.First(), inLog: begun}, err
+func (l *ownLog) append(ctx context.Context, records [][]byte, p *pending) error {
+	err := l.inner.Begin(ctx, nil, records, &p.inLog)
+	p.first = p.inLog.First()
+	return err
 }
 
 func (l *ownLog) setRoot(root machinefmt.Root, records ...[]byte) (wal.LSN, error) {
@@ -128,12 +129,13 @@ func (s stream) submit(ctx context.Context, fill func(*streams.Part)) (pending, 
 	return pending{first: part.First(), inStream: p}, err
 }
 
-func (s stream) append(ctx context.Context, records [][]byte) (pending, error) {
-	return s.submit(ctx, func(p *streams.Part) {
+func (s stream) append(ctx context.Context, records [][]byte, p *pending) (err error) {
+	*p, err = s.submit(ctx, func(part *streams.Part) {
 		for _, r := range records {
-			p.Add(r)
+			part.Add(r)
 		}
 	})
+	return err
 }
 
 func (s stream) setRoot(root machinefmt.Root, records ...[]byte) (wal.LSN, error) {

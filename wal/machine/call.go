@@ -171,12 +171,12 @@ func (m *core) run(ctx context.Context, c *call) (err error) {
 // commit makes an admitted call durable. After an error the call has left the machine, or will do so in the background.
 func (m *core) commit(ctx context.Context, c *call) (err error) {
 	c.losses = m.disk.log.Losses()
-	c.pending, err = m.log.append(ctx, escaped(c.records))
+	err = m.log.append(ctx, escaped(c.records), &c.pending)
 	if err != nil {
 		m.withdraw(c, err)
 		return err
 	}
-	m.notes.add(c)
+	m.notes.add(c) // it takes no lock
 	err = c.wait(ctx)
 	if err == nil {
 		return nil

@@ -2,9 +2,11 @@ package machine_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -208,5 +210,43 @@ func TestDeletionOfTheStreamMakesNoCallDurable(t *testing.T) {
 		require.Equal(t, durable, stream.DurableLSN())
 		require.ErrorIs(t, s.try("c=3"), streams.ErrDeleted)
 		require.ErrorIs(t, s.Err(), streams.ErrDeleted)
+	})
+}
+
+// The calls of a crowd wait together, also with contexts. Each of them must still leave at its own deadline.
+func TestEachCallOfACrowdLeavesAtItsDeadlineWhileTheDiskHangs(t *testing.T) {
+	const callers = 48
+	onBoth(t, func(t *testing.T, s *site) {
+		s.opts.SaveAfter = 32 << 10
+		s.open()
+		s.disk.SetSyncTime(time.Millisecond)
+		var (
+			running sync.WaitGroup
+			calls   atomic.Int64
+		)
+		hangs := time.Now().Add(200 * time.Millisecond)
+		for caller := range callers {
+			running.Go(func() {
+				deadline := hangs.Add(time.Duration(caller+1) * time.Second)
+				ctx, cancel := context.WithDeadline(t.Context(), deadline)
+				defer cancel()
+				var err error
+				for err == nil {
+					_, err = s.Do(ctx, []byte(row(caller, 10)))
+					if err == nil || errors.Is(err, wal.ErrUnknownOutcome) {
+						calls.Add(1)
+					}
+				}
+				assert.ErrorIs(t, err, context.DeadlineExceeded)
+				assert.Zero(t, time.Since(deadline), "a call has left late")
+			})
+		}
+		time.Sleep(time.Until(hangs)) // real time: none, it is the bubble's
+		s.disk.SetSyncTime(time.Hour)
+		running.Wait()
+		s.disk.SetSyncTime(0)
+		require.NoError(t, s.Sync(t.Context()))
+		require.EqualValues(t, calls.Load(), s.state().Records, "each call takes effect once")
+		s.survives()
 	})
 }

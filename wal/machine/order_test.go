@@ -31,7 +31,7 @@ func TestNoteOfALostAppendDoesNotCount(t *testing.T) {
 
 	lost := m.newRequest([]byte("lost"))
 	lost.losses = m.disk.log.Losses()
-	lost.pending, err = m.log.append(t.Context(), [][]byte{make([]byte, 2<<20)})
+	err = m.log.append(t.Context(), [][]byte{make([]byte, 2<<20)}, &lost.pending)
 	require.NoError(t, err)
 	require.ErrorIs(t, lost.wait(t.Context()), wal.ErrNoSpace)
 	m.notes.add(&lost.call)

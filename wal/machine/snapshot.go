@@ -65,34 +65,46 @@ func (w *chunkWriter) Write(p []byte) (n int, err error) {
 
 // flush appends the chunk, and begins the next one.
 func (w *chunkWriter) flush() {
-	m := w.machine
 	w.await()
 	if w.err != nil {
 		return
 	}
-	p, err := m.log.append(context.Background(), [][]byte{w.chunk})
-	if err != nil {
-		w.err = m.checked(err)
+	var p pending
+	queued, syncing := newJob(), newJob()
+	go func() { // later calls wait for the chunk, and must not wait for the user's next Write
+		syncing.finish(w.commit(&p, queued))
+	}()
+	<-queued.done
+	w.syncing = syncing
+	if queued.err != nil {
+		w.await()
 		return
 	}
-	size := countedSize(w.chunk)
 	lsn := p.first
-	syncing := newJob()
-	go func() { // later calls wait for the chunk, and must not wait for the user's next Write
-		err := m.checked(p.wait(context.Background()))
-		if err == nil {
-			w.stored += size
-			m.mu.Lock()
-			m.confirmOwn(lsn, size)
-			m.mu.Unlock()
-		}
-		syncing.finish(err)
-	}()
-	w.syncing = syncing
 	w.root.First = cmp.Or(w.root.First, lsn)
 	w.root.Last = lsn
 	w.root.Size += int64(len(w.chunk) - machinefmt.ChunkHeaderSize)
 	w.chunk = machinefmt.AppendChunkHeader(w.chunk[:0], w.root.Covered, w.root.Size)
+}
+
+// commit makes the chunk durable. It finishes queued once the log has copied the chunk, and p has its LSN. The goroutine
+// that appends must also wait, since the log takes no turn until it does.
+func (w *chunkWriter) commit(p *pending, queued *job) error {
+	m, size := w.machine, countedSize(w.chunk)
+	err := m.log.append(context.Background(), [][]byte{w.chunk}, p)
+	lsn := p.first
+	queued.finish(err)
+	if err == nil {
+		err = p.wait(context.Background())
+	}
+	if err != nil {
+		return m.checked(err)
+	}
+	w.stored += size
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.confirmOwn(lsn, size)
+	return nil
 }
 
 // await waits for the outcome of the last chunk.

@@ -74,7 +74,8 @@ func (q *Queue) write(ctx context.Context, items [][]byte, size int64) (ID, erro
 		return 0, err
 	}
 	header := queuefmt.ItemHeader(time.Now())
-	w, err := q.inner.Begin(ctx, header[:], items)
+	var w inner.Begun
+	err := q.inner.Begin(ctx, header[:], items, &w)
 	if err == nil {
 		err = w.Wait(ctx)
 		if err != nil && err == ctx.Err() {

@@ -68,7 +68,7 @@ func (l *Line) writeForOthers(t *lead) {
 
 // admit returns nil if e can be queued now, and otherwise the obstacle. An error fails e. Requires
 // mu.
-func (l *Line) admit(e Entry, t *try) (*obstacle, error) {
+func (l *Line) admit(e *Entry, t *try) (*obstacle, error) {
 	if err := l.refusal(); err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func (l *Line) admit(e Entry, t *try) (*obstacle, error) {
 }
 
 // sizeOf returns how many bytes of a segment e needs. Requires mu.
-func (l *Line) sizeOf(e Entry) int {
+func (l *Line) sizeOf(e *Entry) int {
 	if b := e.Batch; b != nil && (b.Reset != 0 || l.truncates(b)) {
 		return max(e.size(), truncationSize)
 	}

@@ -27,6 +27,7 @@
 //	committer  a caller that waits for its append
 //	waiter     a parked caller that can be woken with the lead, or leave
 //	rider      a parked committer that can do neither, and is woken with all others of its queue
+//	watch      makes the end of a context wake the riders, so that a caller with that context can ride
 //	flusher    the goroutine that leads if no caller does
 //	loss       appends that were queued and could not be written. The log goes on
 //	failure    a write or a sync that has failed. The log has ended
@@ -38,10 +39,10 @@
 // An append passes through these, in this order:
 //
 //	entry.go    what the caller appends
-//	order.go    gives it a position and LSNs; queue.go has the memory; record.go is the short path of a rider
+//	order.go    gives it a position and LSNs; queue.go has the memory; short.go does so for one record in a crowd
 //	admit.go    whether it may enter the queue; backlog.go and stall.go say why not; cancel.go ends such a wait
 //	turn.go     who leads and who waits; gather.go says when the lead stays free; flusher.go leads for absent callers
-//	waiters.go  the waiters; riders.go and gate.go have the riders
+//	waiters.go  the waiters; riders.go and gate.go have the riders, and watch.go their contexts
 //	settle.go   ends a turn: notes what is durable, lost or failed, wakes the callers, and passes the lead on
 //	status.go   the outcome of an append; losses.go remembers the lost ones
 //	wait.go     waits for an earlier AppendAsync; begun.go does so for a caller that waits at once

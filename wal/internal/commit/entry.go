@@ -43,7 +43,7 @@ type Batch struct {
 const truncationSize = segment.GroupHeaderSize
 
 // Len returns how many bytes of data the record e has, or math.MaxInt if that is less.
-func (e Entry) Len() int {
+func (e *Entry) Len() int {
 	n := len(e.Data)
 	for _, p := range e.Parts {
 		n += min(len(p), math.MaxInt-n)
@@ -52,7 +52,7 @@ func (e Entry) Len() int {
 }
 
 // size returns how many bytes e takes in the queue.
-func (e Entry) size() int {
+func (e *Entry) size() int {
 	switch b := e.Batch; {
 	case b == nil:
 		return segment.FrameSize(e.Len())
@@ -63,4 +63,13 @@ func (e Entry) size() int {
 	default:
 		return len(b.Drafts)
 	}
+}
+
+// appendDraft appends the draft of the record e to buf. It hashes its copy, and never the caller's data: a caller that
+// changes the data too early would damage the log.
+func (e *Entry) appendDraft(buf []byte) []byte {
+	if e.Parts != nil {
+		return segment.AppendParts(buf, e.Parts)
+	}
+	return segment.AppendDraft(buf, segment.TypeRecord, false, e.Data)
 }

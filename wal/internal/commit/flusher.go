@@ -191,8 +191,11 @@ func (l *Line) writeAfter() time.Duration {
 	return WriteAfter
 }
 
-// passiveWaits reports whether a waiter that cannot lead needs a leader. Requires mu.
+// passiveWaits reports whether a caller that cannot lead needs a leader. Requires mu.
 func (l *Line) passiveWaits() bool {
+	if l.mu.riders.n > 0 {
+		return true
+	}
 	for w := l.mu.waiters.head; w != nil; w = w.next {
 		if w.passive && !l.isSyncing(w.want) {
 			return true
@@ -253,6 +256,7 @@ func (l *Line) beginRest() *lead {
 	l.mu.queue, l.mu.spare = queue{}, queue{}
 	l.mu.queue.clear()
 	l.mu.waiters.forget()
+	l.mu.watches.forget()
 	t := l.take()
 	t.beginOther()
 	return t

@@ -9,7 +9,7 @@ import (
 // gate parks [riders] until their appends are settled. A rider calls cond.Wait, and then outcome.
 //
 // Unlike a channel that is closed, a gate serves one queue after the other, so appends allocate nothing. But it is
-// not used again once an append has failed. This guarantees that a rider finds its own outcome, however late it looks.
+// not used again after a failure or a dismissal. This guarantees that a rider finds its own outcome, however late it looks.
 type gate struct {
 	cond    sync.Cond // on arrived
 	arrived arrivals  // back to 0 once the gate has woken its riders
@@ -25,7 +25,7 @@ type outcomes struct {
 	errs  []error
 }
 
-// errUndecided tells a rider to go on as a waiter: its append was written, but the turn ended before the sync.
+// errUndecided tells a rider to wait anew: the turn ended before the sync, or the rider was dismissed.
 var errUndecided = errors.New("commit: the outcome is not known yet")
 
 func newGate() *gate {
@@ -54,7 +54,7 @@ func (g *gate) outcome(seq uint64) error {
 	return nil
 }
 
-// arrivals counts the riders at a gate. It stands in for the lock of a [sync.Cond], so woken riders do not queue up
+// arrivals counts the callers that arrive at a gate. It stands in for the lock of a [sync.Cond], so woken riders do not queue up
 // for one. Wait calls Unlock once the next Broadcast is certain to wake the caller.
 type arrivals struct {
 	n   atomic.Int64  // negative while await is parked: minus the riders that are missing

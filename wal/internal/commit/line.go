@@ -102,9 +102,12 @@ type Events struct {
 // has a channel and a place in a list, and settle visits it under the lock.
 //
 // With hundreds of committers, these visits and wake-ups limit the rate. But a queue needs only one caller that can lead. So
-// its first committer becomes a waiter, and the later ones become riders: they are counted, park at one gate, and are woken
-// by one call. Three kinds of caller never ride: one whose context can end, one of Begin, which does other work before it
-// parks, and any caller of a relaxed log. See riders.go.
+// its first such committer becomes a waiter, and the later ones become riders: they are counted, park at one gate, and are
+// woken by one call. That holds for Append, for Begin, and for Wait after AppendAsync. See riders.go.
+//
+// A caller whose context can end never leads, since no context can end a sync. It rides if the Line watches that context, as
+// it does for the contexts that a crowd uses again and again. When such a context ends, the Line wakes all riders, and they
+// wait anew. See watch.go. Any other caller with a context is a waiter, and so is each caller of a relaxed log.
 type Line struct {
 	// Set by New, then read-only.
 	Config
@@ -126,6 +129,7 @@ type Line struct {
 		freeLead   *lead   // the lead, while nobody leads; otherwise nil
 		turnRiders riders  // of the turn
 		notice     *waiter // the newest one that Done has made
+		watches    watches
 		gather     gather
 
 		// How far the appends have come.

@@ -23,7 +23,7 @@ type Place struct {
 func (l *Line) Append(e Entry) (Place, error) { return l.append(e, want{durable: !l.Relaxed}) }
 
 func (l *Line) append(e Entry, w want) (Place, error) {
-	p, s, err := l.enqueue(context.Background(), e, &w)
+	p, s, err := l.enqueue(context.Background(), &e, &w)
 	if err == nil {
 		err = l.await(context.Background(), w, s)
 	}
@@ -35,7 +35,7 @@ func (l *Line) append(e Entry, w want) (Place, error) {
 // for space. A truncation may also wait for earlier appends. If ctx ends during such a wait, the error is
 // that of ctx. After an error e is not in the log and will not appear.
 func (l *Line) AppendAsync(ctx context.Context, e Entry) (Place, error) {
-	p, _, err := l.enqueue(ctx, e, nil)
+	p, _, err := l.enqueue(ctx, &e, nil)
 	return p, err
 }
 
@@ -51,12 +51,11 @@ func (l *Line) AppendAside(e Entry) (Place, error) {
 	return p, l.wait(context.Background(), want{seq: p.Seq, durable: true})
 }
 
-// enqueue puts e into the queue. If the caller is going to wait for e, w says for what. Then
-// enqueue sets w.seq, and returns the caller's next step.
-func (l *Line) enqueue(ctx context.Context, e Entry, w *want) (p Place, s step, err error) {
+// enqueueLong is enqueue for any e: it waits until e is admitted, and copies e under the lock. It requires mu, and
+// releases it.
+func (l *Line) enqueueLong(ctx context.Context, e *Entry, w *want) (p Place, s step, err error) {
 	var t try
 	for {
-		l.mu.Lock()
 		var o *obstacle
 		if err == nil {
 			o, err = l.admit(e, &t)
@@ -70,6 +69,7 @@ func (l *Line) enqueue(ctx context.Context, e Entry, w *want) (p Place, s step, 
 			p = l.push(e, t.end, w != nil || e.awaited)
 			if w != nil {
 				w.seq = p.Seq
+				w.watched = w.passive && l.watches(ctx, w.seq)
 				s = l.nextStep(*w)
 			}
 			l.mu.Unlock()
@@ -80,25 +80,23 @@ func (l *Line) enqueue(ctx context.Context, e Entry, w *want) (p Place, s step, 
 		}
 		l.mu.Unlock()
 		err = l.overcome(ctx, o, &t)
+		l.mu.Lock()
 	}
 }
 
 // push adds e, which was admitted, to the queue. end is where the log ends if e truncates it. waits
 // says whether the caller waits for e. Requires mu.
-func (l *Line) push(e Entry, end *backEnd, waits bool) Place {
+func (l *Line) push(e *Entry, end *backEnd, waits bool) Place {
 	q := &l.mu.queue
-	if l.mu.riders.n > 0 && !q.hasCapacity(e.size()) {
+	if !q.hasCapacity(e.size()) {
 		l.awaitRiders() // their memory is about to move
 	}
 	l.mu.seq++
 	o := tail.Op{Seq: l.mu.seq, First: l.mu.next, Records: 1, Waits: waits}
-	switch {
-	case e.Batch != nil:
+	if e.Batch != nil {
 		l.pushBatch(&o, e.Batch, end)
-	case e.Parts != nil:
-		q.buf = segment.AppendParts(q.buf, e.Parts)
-	default:
-		q.buf = segment.AppendDraft(q.buf, segment.TypeRecord, false, e.Data)
+	} else {
+		q.buf = e.appendDraft(q.buf)
 	}
 	o.End = len(q.buf)
 	q.ops = append(q.ops, o)

@@ -1,36 +1,41 @@
 package commit
 
-// riders are committers that wait together for the appends of one queue, and are woken by one call.
+// riders are callers that wait together for the appends of one queue, and are woken by one call.
 //
-// A queue needs only one committer that can be woken with the lead. That one is a waiter, and the later ones
-// ride along. The waiter cannot leave, so a turn will take the queue and sync it, unless the log drops
-// the queue. In both cases settle wakes the riders. A rider needs no memory of its own, and settle does
-// not visit it under the lock.
+// A rider needs no memory of its own, and settle does not visit it under the lock. It cannot be woken with the lead. So
+// the first caller of a queue that can lead becomes a waiter. If there is none, the flusher leads.
 //
 //	rider                                    leader
 //	under mu: is counted, takes room
-//	writes its draft and its op there        under mu: waits until all riders have arrived
+//	writes its draft and its op there        under mu: waits until all have arrived
 //	arrives at the gate, and parks           takes the queue, writes, syncs
 //	                                         settles: opens the gate
 //
 // A rider takes no lock between the first step and its arrival. This guarantees that the leader's wait is
-// short, that it writes whole drafts, and that no rider misses the opening.
+// short, that it writes whole drafts, and that no rider misses the opening. A caller that takes room and does not ride
+// passes the gate: it arrives too, but does not park.
 //
 // All of it is under Line.mu.
 type riders struct {
-	n     int    // they also count in waiters.durable
-	first uint64 // position of the first append of the queue; 0: no waiter would lead for riders
-	gate  *gate  // with n 0: nil, or that of an earlier queue
+	n         int    // they also count in waiters.durable
+	passing   int    // callers that pass the gate
+	hasLeader bool   // a waiter will lead for the queue
+	first     uint64 // with arrivals: position of the first append of the queue
+	gate      *gate  // without arrivals: nil, or that of an earlier queue
 }
+
+// arrivals returns how many callers arrive at the gate.
+func (r *riders) arrivals() int { return r.n + r.passing }
 
 // join makes a caller that wants w a waiter or a rider. Requires mu.
 func (l *Line) join(w want) step {
 	switch r := &l.mu.riders; {
-	case l.Relaxed, !w.durable, w.passive, w.deferred, w.seq <= l.mu.taken:
-	case r.first != 0:
+	case l.Relaxed, !w.durable, w.seq <= l.mu.taken:
+	case w.passive && !w.watched:
+	case w.passive, r.hasLeader:
 		return step{gate: l.ride()}
 	default:
-		r.first = l.mu.taken + 1
+		r.hasLeader = true
 		l.noteWaited() // for the riders
 	}
 	return step{waiter: l.mu.waiters.push(w)}
@@ -39,20 +44,48 @@ func (l *Line) join(w want) step {
 // ride counts one more rider. The caller must wait at the result before it locks mu again. Requires mu.
 func (l *Line) ride() *gate {
 	r := &l.mu.riders
-	if r.n == 0 && !r.gate.isIdle() {
-		r.gate = newGate()
+	if r.arrivals() == 0 {
+		l.readyGate()
 	}
 	r.n++
 	l.mu.waiters.durable++
 	return r.gate
 }
 
-// awaitRiders returns once all riders of the queue have arrived. Until it releases mu, the caller may then read,
+// pass counts one more caller that passes. It must arrive at the result before it locks mu again. Requires mu.
+func (l *Line) pass() *gate {
+	r := &l.mu.riders
+	if r.arrivals() == 0 {
+		l.readyGate()
+	}
+	r.passing++
+	return r.gate
+}
+
+// readyGate prepares the gate of the queue for its first arrival. Requires mu.
+func (l *Line) readyGate() {
+	r := &l.mu.riders
+	r.first = l.mu.taken + 1
+	if !r.gate.isIdle() {
+		r.gate = newGate()
+	}
+}
+
+// awaitRiders returns once all callers of the queue have arrived. Until it releases mu, the caller may then read,
 // move or reuse the drafts and the ops of the queue. Requires mu.
 func (l *Line) awaitRiders() {
-	if r := &l.mu.riders; r.n > 0 {
-		r.gate.arrived.await(int64(r.n))
+	if r := &l.mu.riders; r.arrivals() > 0 {
+		r.gate.arrived.await(int64(r.arrivals()))
 	}
+}
+
+// dismissRiders releases the riders of the turn and of the queue before their outcome is known. Each of them
+// then waits anew. Requires mu.
+func (l *Line) dismissRiders() (wakes wakeList) {
+	l.awaitRiders()
+	wakes.turn = l.release(&l.mu.turnRiders, l.outcomes(l.mu.turnRiders, l.mu.taken))
+	wakes.queue = l.release(&l.mu.riders, l.outcomes(l.mu.riders, l.mu.seq))
+	return wakes
 }
 
 // releaseRiders adds the riders of a turn to wakes. taken is the position of its last append. After a loss or
@@ -82,7 +115,7 @@ func (l *Line) release(r *riders, trouble *outcomes) riders {
 
 // wake wakes released riders. It needs no lock.
 func (r riders) wake() {
-	if r.n > 0 {
+	if r.arrivals() > 0 {
 		r.gate.open()
 	}
 }

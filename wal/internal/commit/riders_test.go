@@ -20,9 +20,9 @@ func withRider(t *testing.T) (l *Line, turn *lead, arrive func()) {
 	defer l.mu.Unlock()
 	turn = l.take()
 	l.mu.queue.ops = make([]tail.Op, 0, 8)
-	l.push(record("waiter"), nil, true)
-	l.mu.riders.first = 1
-	l.push(record("rider"), nil, true)
+	l.push(&Entry{Data: []byte("waiter")}, nil, true)
+	l.mu.riders.hasLeader = true
+	l.push(&Entry{Data: []byte("rider")}, nil, true)
 	return l, turn, l.ride().cond.Wait
 }
 
@@ -38,7 +38,11 @@ func TestQueueIsNotUsedWhileARiderWritesToIt(t *testing.T) {
 		"turn":     locked(func(l *Line, turn *lead) { l.begin(turn, want{}) }),
 		"find":     func(l *Line, _ *lead) { _, _, _ = l.Find(1, nil) },
 		"position": locked(func(l *Line, _ *lead) { _, _ = l.position(2) }),
-		"growth":   locked(func(l *Line, _ *lead) { l.push(Entry{Data: make([]byte, 1000)}, nil, true) }),
+		"dismissal": locked(func(l *Line, _ *lead) {
+			wakes := l.dismissRiders()
+			wakes.wake()
+		}),
+		"growth": locked(func(l *Line, _ *lead) { l.push(&Entry{Data: make([]byte, 1000)}, nil, true) }),
 		"loss": locked(func(l *Line, turn *lead) {
 			turn.loss = &tail.Loss{From: 1, Err: tail.ErrNotReady, Outcome: tail.ErrNotReady}
 			l.dropLost(turn, turn.State())
@@ -117,4 +121,25 @@ func TestRiderWaitsOnIfItsTurnEndsBeforeTheSync(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestQueueIsNotTakenWhileACallerThatPassesWritesToIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, turn := held(t, 0)
+		l.mu.Lock()
+		l.push(&Entry{}, nil, true)
+		gate := l.pass()
+		l.mu.Unlock()
+		taken := make(chan struct{}, 1)
+		go func() {
+			turn.begin()
+			taken <- struct{}{}
+		}()
+		synctest.Wait()
+		early := len(taken)
+		gate.arrived.Unlock()
+		<-taken
+		turn.end()
+		require.Zero(t, early, "it did not wait for the caller")
+	})
 }

@@ -80,6 +80,7 @@ func (l *Line) Close() error {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.mu.watches.forget()
 	lost := l.mu.losses.reportAll(l.mu.losses.unawaited)
 	if l.mu.failed != nil {
 		return l.mu.failed

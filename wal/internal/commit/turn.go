@@ -67,7 +67,10 @@ func (l *Line) await(ctx context.Context, w want, s step) error {
 			if err := s.gate.outcome(w.seq); err != errUndecided {
 				return err
 			}
-			return l.wait(ctx, w)
+			w.watched = false // its watch may have ended
+			l.mu.Lock()
+			s = l.nextStep(w)
+			l.mu.Unlock()
 		default:
 			return s.err
 		}

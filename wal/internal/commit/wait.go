@@ -19,6 +19,7 @@ func (l *Line) Wait(ctx context.Context, seq uint64) error {
 	l.mu.Lock()
 	if seq > l.mu.taken {
 		l.noteWaited()
+		w.watched = w.passive && l.watches(ctx, seq)
 	}
 	s := l.nextStep(w)
 	l.mu.Unlock()

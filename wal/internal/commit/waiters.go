@@ -6,10 +6,10 @@ import (
 
 // want is what a caller waits for.
 type want struct {
-	seq      uint64 // position of the append whose outcome the caller needs, nothing or leadOnly
-	durable  bool   // the append must be durable; otherwise the write to the OS is enough
-	passive  bool   // the caller cannot lead, since its context may end at any moment
-	deferred bool   // the caller does something else before it waits, so it cannot be a rider
+	seq     uint64 // position of the append whose outcome the caller needs, nothing or leadOnly
+	durable bool   // the append must be durable; otherwise the write to the OS is enough
+	passive bool   // the caller cannot lead, since its context may end at any moment
+	watched bool   // with passive: it can ride all the same, since the Line watches its context
 }
 
 // Positions that no append has.

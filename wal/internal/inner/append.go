@@ -23,25 +23,26 @@ func (b *Begun) First() segment.LSN { return b.begun.First }
 // Wait again to learn the outcome.
 func (b *Begun) Wait(ctx context.Context) error { return b.begun.Wait(ctx) }
 
-// Begin appends one record or more in one step, and returns before they are written. It copies them, and puts prefix before
-// each. ctx works as in wal.Log.AppendContext, except that a single record heeds it only if it has to wait.
+// Begin appends one record or more in one step, fills in begun, and returns before they are written. It copies them, and puts
+// prefix before each. ctx works as in wal.Log.AppendContext, except that a single record heeds it only if it has to wait.
 //
-// The caller must call Wait at once, with the same ctx. It already counts as waiting, so other appends may depend on it.
-func (l *Log) Begin(ctx context.Context, prefix []byte, records [][]byte) (Begun, error) {
+// The caller must call Wait at once, with the same ctx. Until then the log may stand still, with its lock held. So the caller
+// must not block in between, nor call the log.
+func (l *Log) Begin(ctx context.Context, prefix []byte, records [][]byte, begun *Begun) error {
 	if len(records) > 1 {
-		return l.beginBatch(ctx, prefix, records)
+		return l.beginBatch(ctx, prefix, records, begun)
 	}
 	e := commit.Entry{Parts: [][]byte{prefix, records[0]}}
 	if err := l.limits.Record(e.Len()); err != nil {
-		return Begun{}, err
+		return err
 	}
-	return l.begin(ctx, &e)
+	return l.begin(ctx, &e, begun)
 }
 
 // batches has the memory in which Begin builds a batch. The log copies it.
 var batches = sync.Pool{New: func() any { return new(intake.Batch) }}
 
-func (l *Log) beginBatch(ctx context.Context, prefix []byte, records [][]byte) (Begun, error) {
+func (l *Log) beginBatch(ctx context.Context, prefix []byte, records [][]byte, begun *Begun) error {
 	b := batches.Get().(*intake.Batch)
 	defer batches.Put(b)
 	defer b.Clear()
@@ -49,21 +50,23 @@ func (l *Log) beginBatch(ctx context.Context, prefix []byte, records [][]byte) (
 		b.AddParts(prefix, data)
 	}
 	if err := cmp.Or(l.limits.Batch(b), ctx.Err()); err != nil {
-		return Begun{}, err
+		return err
 	}
-	return l.begin(ctx, &commit.Entry{Batch: &b.Batch})
+	return l.begin(ctx, &commit.Entry{Batch: &b.Batch}, begun)
 }
 
-func (l *Log) begin(ctx context.Context, e *commit.Entry) (b Begun, err error) {
-	if l.Codec == nil {
-		b.begun, err = l.line.Begin(ctx, *e)
-		return b, err
+func (l *Log) begin(ctx context.Context, e *commit.Entry, b *Begun) error {
+	if l.Codec != nil {
+		return l.beginEncoded(ctx, e, b)
 	}
+	return l.line.Begin(ctx, e, &b.begun)
+}
+
+func (l *Log) beginEncoded(ctx context.Context, e *commit.Entry, b *Begun) error {
 	drafts := codec.Borrow()
 	defer drafts.Return()
 	encoded := intake.Encode(l.Codec, *e, drafts)
-	b.begun, err = l.line.Begin(ctx, commit.Entry{Batch: &encoded})
-	return b, err
+	return l.line.Begin(ctx, &commit.Entry{Batch: &encoded}, &b.begun)
 }
 
 // AppendPlain is wal.Log.Append for a record of two parts, in a log without a codec. The record may exceed MaxRecordSize.

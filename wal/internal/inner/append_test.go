@@ -26,8 +26,8 @@ func open(t *testing.T, disk *waltest.Disk, opts wal.Options) *wal.Log {
 
 // put begins an append with the prefix "p:", and waits for it.
 func put(t *testing.T, log *wal.Log, records ...[]byte) (wal.LSN, error) {
-	b, err := inner.Of(log).Begin(t.Context(), []byte("p:"), records)
-	if err != nil {
+	var b inner.Begun
+	if err := inner.Of(log).Begin(t.Context(), []byte("p:"), records, &b); err != nil {
 		return 0, err
 	}
 	return b.First(), b.Wait(t.Context())
@@ -74,7 +74,7 @@ func TestBatchWhoseContextHasEndedIsNotAppended(t *testing.T) {
 	log := open(t, waltest.New(4096), wal.Options{})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err := inner.Of(log).Begin(ctx, nil, [][]byte{nil, nil})
+	err := inner.Of(log).Begin(ctx, nil, [][]byte{nil, nil}, new(inner.Begun))
 	require.ErrorIs(t, err, context.Canceled)
 	require.NoError(t, log.Sync())
 	require.Empty(t, shown(t, log))
