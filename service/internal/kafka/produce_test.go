@@ -331,3 +331,15 @@ func TestASmallBatchOutlivesTheBufferOfItsConnection(t *testing.T) {
 	}
 	require.Equal(t, []string{"old"}, valuesIn(t, fetched(w.ask(fetching("wide", 0)))[0]), "the next request has changed it")
 }
+
+func TestAProduceIsTakenWhileTheOneBeforeItWaitsForItsSync(t *testing.T) {
+	r := simulate(t)
+	w, request := r.dial(), producing("default", batchOf("a"))
+	w.put("default", batchOf("begins the segment"))
+	release := r.holdSyncs()
+	defer release()
+	w.send(request)
+	r.awaitNext(2)
+	w.send(request)
+	r.awaitNext(3)
+}
