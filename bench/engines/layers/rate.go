@@ -36,6 +36,7 @@ func (p plan) rate() error {
 			return err
 		}
 		name := fmt.Sprintf("calls/s, goroutines %d: ", callers)
+		p.compare(name+"cancellable append, Append", rates[3], rates[0], atLeast(0.9))
 		p.compare(name+"Do, Append", rates[1], rates[0], atLeast(0.9))
 		p.compare(name+"cancellable Do, Append", rates[2], rates[0], atLeast(0.9))
 		p.compare(name+"cancellable Do, cancellable append", rates[2], rates[3], noGoal)
