@@ -215,7 +215,7 @@ func TestDeletionOfTheStreamMakesNoCallDurable(t *testing.T) {
 
 // The calls of a crowd wait together, also with contexts. Each of them must still leave at its own deadline.
 func TestEachCallOfACrowdLeavesAtItsDeadlineWhileTheDiskHangs(t *testing.T) {
-	const callers = 48
+	const callers = 80
 	onBoth(t, func(t *testing.T, s *site) {
 		s.opts.SaveAfter = 32 << 10
 		s.open()

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/machine"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -353,4 +354,35 @@ func TestExitInASnapshotFailsTheSave(t *testing.T) {
 		s.open()
 		require.ErrorContains(t, s.Save(t.Context()), "exited")
 	})
+}
+
+// fragile is a compressor that breaks down at the first large record.
+type fragile struct {
+	wal.Compressor
+	breakDown func()
+}
+
+func (fragile) Method() segment.Codec { return segment.CodecZstd }
+
+func (c fragile) Compress(dst, src []byte) []byte {
+	if len(src) > 1000 {
+		c.breakDown()
+	}
+	return append(dst, src...)
+}
+
+func TestCompressorThatBreaksDownFailsOnlyTheSave(t *testing.T) {
+	for says, breakDown := range map[string]func(){"panic: broken": func() { panic("broken") }, "has exited": runtime.Goexit} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, waltest.New(4096), false)
+			codec, err := wal.NewCodec(wal.CodecOptions{Compressor: fragile{breakDown: breakDown}})
+			require.NoError(t, err)
+			s.opts.Log.Codec = codec
+			s.open()
+			s.do(row(1, 800), row(2, 800))
+			require.ErrorContains(t, s.Save(t.Context()), says)
+			s.do("a=1")
+			require.Len(t, s.state().Rows, 3)
+		})
+	}
 }

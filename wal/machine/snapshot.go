@@ -69,32 +69,38 @@ func (w *chunkWriter) flush() {
 	if w.err != nil {
 		return
 	}
-	var p pending
-	queued, syncing := newJob(), newJob()
-	go func() { // later calls wait for the chunk, and must not wait for the user's next Write
-		syncing.finish(w.commit(&p, queued))
-	}()
-	<-queued.done
+	queued := make(chan wal.LSN, 1)
+	syncing := newJob()
 	w.syncing = syncing
-	if queued.err != nil {
+	go func() { // later calls wait for the chunk, and must not wait for the user's next Write
+		err := errExited
+		defer func() {
+			close(queued)
+			syncing.finish(err)
+		}()
+		err = w.commit(queued)
+	}()
+	lsn, ok := <-queued
+	if !ok {
 		w.await()
 		return
 	}
-	lsn := p.first
 	w.root.First = cmp.Or(w.root.First, lsn)
 	w.root.Last = lsn
 	w.root.Size += int64(len(w.chunk) - machinefmt.ChunkHeaderSize)
 	w.chunk = machinefmt.AppendChunkHeader(w.chunk[:0], w.root.Covered, w.root.Size)
 }
 
-// commit makes the chunk durable. It finishes queued once the log has copied the chunk, and p has its LSN. The goroutine
-// that appends must also wait, since the log takes no turn until it does.
-func (w *chunkWriter) commit(p *pending, queued *job) error {
+// commit makes the chunk durable. Once the log has copied the chunk, commit sends its LSN to queued, which has room for it.
+// The goroutine that appends must also wait, since the log may stand still until it does.
+func (w *chunkWriter) commit(queued chan<- wal.LSN) error {
 	m, size := w.machine, countedSize(w.chunk)
-	err := m.log.append(context.Background(), [][]byte{w.chunk}, p)
-	lsn := p.first
-	queued.finish(err)
+	var p pending
+	err := catching(func() error { // the user's compressor runs here
+		return m.log.append(context.Background(), [][]byte{w.chunk}, &p)
+	})
 	if err == nil {
+		queued <- p.first
 		err = p.wait(context.Background())
 	}
 	if err != nil {
@@ -103,7 +109,7 @@ func (w *chunkWriter) commit(p *pending, queued *job) error {
 	w.stored += size
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.confirmOwn(lsn, size)
+	m.confirmOwn(p.first, size)
 	return nil
 }
 

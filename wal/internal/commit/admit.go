@@ -51,7 +51,7 @@ func (l *Line) overcome(ctx context.Context, o *obstacle, t *try) error {
 	case obstacleSpace:
 		return l.findSpace(ctx, o.size, o.misses)
 	case obstacleAppend:
-		_ = l.wait(ctx, want{seq: o.seq, durable: true, passive: ctx.Done() != nil}) // the error is of the other append
+		_ = l.wait(ctx, wantDurable(ctx, o.seq)) // the error is of the other append
 	case obstacleEnd:
 		end, err := l.findEnd(o)
 		t.end = end

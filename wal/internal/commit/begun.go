@@ -16,7 +16,7 @@ type Begun struct {
 // The caller must call b.Wait with that ctx. It must not block before that, nor call the Line: see riders.
 func (l *Line) Begin(ctx context.Context, e *Entry, b *Begun) (err error) {
 	b.line = l
-	b.want = want{durable: true, passive: ctx.Done() != nil}
+	b.want = wantDurable(ctx, nothing) // enqueue sets the position
 	b.Place, b.step, err = l.enqueue(ctx, e, &b.want)
 	return err
 }

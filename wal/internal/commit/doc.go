@@ -26,8 +26,9 @@
 //	turn       one use of the lead: it begins, writes and syncs, and settles
 //	committer  a caller that waits for its append
 //	waiter     a parked caller that can be woken with the lead, or leave
-//	rider      a parked committer that can do neither, and is woken with all others of its queue
-//	watch      makes the end of a context wake the riders, so that a caller with that context can ride
+//	rider      a parked committer that is woken only with all others of its queue, and never with the lead
+//	dismiss    wake all riders before their outcome is known
+//	watch      dismisses the riders when a context ends, so that a caller with that context can ride
 //	flusher    the goroutine that leads if no caller does
 //	loss       appends that were queued and could not be written. The log goes on
 //	failure    a write or a sync that has failed. The log has ended

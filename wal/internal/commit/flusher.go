@@ -256,7 +256,7 @@ func (l *Line) beginRest() *lead {
 	l.mu.queue, l.mu.spare = queue{}, queue{}
 	l.mu.queue.clear()
 	l.mu.waiters.forget()
-	l.mu.watches.forget()
+	l.mu.watches.dropAll()
 	t := l.take()
 	t.beginOther()
 	return t

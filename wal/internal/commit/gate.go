@@ -9,7 +9,8 @@ import (
 // gate parks [riders] until their appends are settled. A rider calls cond.Wait, and then outcome.
 //
 // Unlike a channel that is closed, a gate serves one queue after the other, so appends allocate nothing. But it is
-// not used again after a failure or a dismissal. This guarantees that a rider finds its own outcome, however late it looks.
+// not used again once it has woken a rider whose append was not durable. This guarantees that a rider finds its own
+// outcome, however late it looks.
 type gate struct {
 	cond    sync.Cond // on arrived
 	arrived arrivals  // back to 0 once the gate has woken its riders

@@ -102,12 +102,13 @@ type Events struct {
 // has a channel and a place in a list, and settle visits it under the lock.
 //
 // With hundreds of committers, these visits and wake-ups limit the rate. But a queue needs only one caller that can lead. So
-// its first such committer becomes a waiter, and the later ones become riders: they are counted, park at one gate, and are
+// one such committer becomes a waiter, and the later ones become riders: they are counted, park at one gate, and are
 // woken by one call. That holds for Append, for Begin, and for Wait after AppendAsync. See riders.go.
 //
 // A caller whose context can end never leads, since no context can end a sync. It rides if the Line watches that context, as
-// it does for the contexts that a crowd uses again and again. When such a context ends, the Line wakes all riders, and they
-// wait anew. See watch.go. Any other caller with a context is a waiter, and so is each caller of a relaxed log.
+// it does for the contexts that a crowd uses again and again. When such a context ends, the Line dismisses all riders. Its
+// callers leave, and the others wait anew. See watch.go. Any other caller with a context is a waiter, and so is each caller
+// of a relaxed log.
 type Line struct {
 	// Set by New, then read-only.
 	Config

@@ -69,7 +69,6 @@ func (l *Line) enqueueLong(ctx context.Context, e *Entry, w *want) (p Place, s s
 			p = l.push(e, t.end, w != nil || e.awaited)
 			if w != nil {
 				w.seq = p.Seq
-				w.watched = w.passive && l.watches(ctx, w.seq)
 				s = l.nextStep(*w)
 			}
 			l.mu.Unlock()

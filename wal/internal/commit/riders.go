@@ -12,27 +12,30 @@ package commit
 //	                                         settles: opens the gate
 //
 // A rider takes no lock between the first step and its arrival. This guarantees that the leader's wait is
-// short, that it writes whole drafts, and that no rider misses the opening. A caller that takes room and does not ride
-// passes the gate: it arrives too, but does not park.
+// short, that it writes whole drafts, and that no rider misses the opening. A copier is a caller that takes room and does
+// not ride. It arrives too, but does not park.
 //
 // All of it is under Line.mu.
 type riders struct {
 	n         int    // they also count in waiters.durable
-	passing   int    // callers that pass the gate
-	hasLeader bool   // a waiter will lead for the queue
+	copiers   int    // they arrive without parking
+	hasLeader bool   // a committer that can lead waits for the queue, so later ones can ride
 	first     uint64 // with arrivals: position of the first append of the queue
 	gate      *gate  // without arrivals: nil, or that of an earlier queue
 }
 
 // arrivals returns how many callers arrive at the gate.
-func (r *riders) arrivals() int { return r.n + r.passing }
+func (r *riders) arrivals() int { return r.n + r.copiers }
 
 // join makes a caller that wants w a waiter or a rider. Requires mu.
 func (l *Line) join(w want) step {
 	switch r := &l.mu.riders; {
 	case l.Relaxed, !w.durable, w.seq <= l.mu.taken:
-	case w.passive && !w.watched:
-	case w.passive, r.hasLeader:
+	case w.passive:
+		if w.done != nil && l.watched(w.done, w.seq) {
+			return step{gate: l.ride()}
+		}
+	case r.hasLeader:
 		return step{gate: l.ride()}
 	default:
 		r.hasLeader = true
@@ -52,13 +55,13 @@ func (l *Line) ride() *gate {
 	return r.gate
 }
 
-// pass counts one more caller that passes. It must arrive at the result before it locks mu again. Requires mu.
-func (l *Line) pass() *gate {
+// addCopier counts one more copier. It must arrive at the result before it locks mu again. Requires mu.
+func (l *Line) addCopier() *gate {
 	r := &l.mu.riders
 	if r.arrivals() == 0 {
 		l.readyGate()
 	}
-	r.passing++
+	r.copiers++
 	return r.gate
 }
 
@@ -80,7 +83,7 @@ func (l *Line) awaitRiders() {
 }
 
 // dismissRiders releases the riders of the turn and of the queue before their outcome is known. Each of them
-// then waits anew. Requires mu.
+// then waits anew, or leaves if its context has ended. Requires mu.
 func (l *Line) dismissRiders() (wakes wakeList) {
 	l.awaitRiders()
 	wakes.turn = l.release(&l.mu.turnRiders, l.outcomes(l.mu.turnRiders, l.mu.taken))

@@ -123,12 +123,12 @@ func TestRiderWaitsOnIfItsTurnEndsBeforeTheSync(t *testing.T) {
 	}
 }
 
-func TestQueueIsNotTakenWhileACallerThatPassesWritesToIt(t *testing.T) {
+func TestQueueIsNotTakenWhileACopierWritesToIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, turn := held(t, 0)
 		l.mu.Lock()
 		l.push(&Entry{}, nil, true)
-		gate := l.pass()
+		gate := l.addCopier()
 		l.mu.Unlock()
 		taken := make(chan struct{}, 1)
 		go func() {

@@ -13,7 +13,7 @@ import (
 // The path is flat on purpose. A woken goroutine often runs on another processor, where each frame costs a cache miss.
 
 // enqueue puts e into the queue. If the caller is going to wait for e, w says for what. Then
-// enqueue completes w, and returns the caller's next step.
+// enqueue sets w.seq, and returns the caller's next step.
 func (l *Line) enqueue(ctx context.Context, e *Entry, w *want) (Place, step, error) {
 	size := e.size()
 	l.mu.Lock()
@@ -27,19 +27,18 @@ func (l *Line) enqueue(ctx context.Context, e *Entry, w *want) (Place, step, err
 	var s step
 	if w != nil {
 		w.seq = seq
-		w.watched = w.passive && l.watches(ctx, seq)
 		s = l.join(*w)
 	}
-	var passes *gate
+	var copier *gate
 	if s.gate == nil {
-		passes = l.pass()
+		copier = l.addCopier()
 	}
 	l.mu.Unlock()
 
 	buf = e.appendDraft(buf)
 	*op = tail.Op{Seq: seq, First: lsn, Records: 1, End: len(buf), Waits: waits}
-	if passes != nil {
-		passes.arrived.Unlock()
+	if copier != nil {
+		copier.arrived.Unlock()
 	}
 	return Place{Seq: seq, First: lsn, Last: lsn}, s, nil
 }

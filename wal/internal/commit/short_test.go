@@ -24,12 +24,12 @@ func TestShortPathRefusesAnotherLSN(t *testing.T) {
 		l, turn := crowded(t)
 		_, wrong := l.AppendAsync(ctx, Entry{First: 3})
 		p, right := l.AppendAsync(ctx, Entry{First: 2, Parts: [][]byte{[]byte("in "), []byte("parts")}})
-		passing := l.mu.riders.passing
+		copiers := l.mu.riders.copiers
 		turn.end()
 		require.ErrorIs(t, wrong, ErrConflict)
 		require.NoError(t, right)
 		require.Equal(t, Place{Seq: 2, First: 2, Last: 2}, p)
-		require.Equal(t, 1, passing, "the append has not taken the short path")
+		require.Equal(t, 1, copiers, "the append has not taken the short path")
 	})
 }
 
@@ -46,11 +46,11 @@ func TestLossOnTheShortPathIsReportedIfNobodyWaits(t *testing.T) {
 	})
 }
 
-func TestGateThatCallersHaveOnlyPassedIsUsedAgain(t *testing.T) {
+func TestGateOfCopiersIsUsedAgain(t *testing.T) {
 	var l Line
-	first := l.pass()
+	first := l.addCopier()
 	first.arrived.Unlock()
 	l.awaitRiders()
 	l.release(&l.mu.riders, nil).wake()
-	require.Same(t, first, l.pass(), "each queue allocates a gate")
+	require.Same(t, first, l.addCopier(), "each queue allocates a gate")
 }

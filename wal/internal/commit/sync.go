@@ -77,10 +77,10 @@ func (l *Line) Close() error {
 	t.Finish()
 	l.settle(t, want{seq: nothing})
 	l.flusher.end(l)
+	l.endWatches()
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.watches.forget()
 	lost := l.mu.losses.reportAll(l.mu.losses.unawaited)
 	if l.mu.failed != nil {
 		return l.mu.failed

@@ -15,11 +15,10 @@ import (
 // error, and the append goes on. If the error is ErrUnknownOutcome, the append may be in the log.
 // After any other error of the log it is not, and will not appear.
 func (l *Line) Wait(ctx context.Context, seq uint64) error {
-	w := want{seq: seq, durable: true, passive: ctx.Done() != nil}
+	w := wantDurable(ctx, seq)
 	l.mu.Lock()
 	if seq > l.mu.taken {
 		l.noteWaited()
-		w.watched = w.passive && l.watches(ctx, seq)
 	}
 	s := l.nextStep(w)
 	l.mu.Unlock()
@@ -89,7 +88,7 @@ func (l *Line) WaitLSN(ctx context.Context, lsn LSN) error {
 		}
 		// A truncation is under way, and may give the LSN to another record. Its error is for its
 		// own caller.
-		_ = l.wait(ctx, want{seq: rewind, durable: true, passive: ctx.Done() != nil})
+		_ = l.wait(ctx, wantDurable(ctx, rewind))
 		if err := ctx.Err(); err != nil {
 			return err
 		}

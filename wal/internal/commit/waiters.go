@@ -1,6 +1,7 @@
 package commit
 
 import (
+	"context"
 	"sync/atomic"
 )
 
@@ -9,7 +10,14 @@ type want struct {
 	seq     uint64 // position of the append whose outcome the caller needs, nothing or leadOnly
 	durable bool   // the append must be durable; otherwise the write to the OS is enough
 	passive bool   // the caller cannot lead, since its context may end at any moment
-	watched bool   // with passive: it can ride all the same, since the Line watches its context
+
+	done <-chan struct{} // with passive: that of its context, if the caller may ride while the Line watches it; otherwise nil
+}
+
+// wantDurable returns the want of a caller with ctx that needs the append at position seq durable.
+func wantDurable(ctx context.Context, seq uint64) want {
+	done := ctx.Done()
+	return want{seq: seq, durable: true, passive: done != nil, done: done}
 }
 
 // Positions that no append has.

@@ -2,10 +2,12 @@ package commit
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -145,6 +147,8 @@ func TestEndedContextFreesItsRiderAtOnce(t *testing.T) {
 
 					callers[leaves].requireLeaves(t)
 					callers[leaves+1].requireLeaves(t) // it was dismissed too
+					riders, _ = census(l)
+					require.LessOrEqual(t, riders, 2, "callers with a context ride again, and each cancellation wakes them all")
 					stay := append(callers[:leaves], callers[leaves+2:]...)
 					for _, c := range stay {
 						require.Empty(t, c.outcome, "a dismissed rider has returned before its sync")
@@ -208,58 +212,68 @@ func TestFewContextsOfSingleRequestsAreWatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, turn := held(t, 0)
 		turn.begin()
-		call(t, l, 4*watchCost, begin)
+		call(t, l, 4*watchCost+1, begin)
 		_, watches := census(l)
 		require.Equal(t, 4, watches, "each request pays for a watch")
 	})
 }
 
-func TestWatchesOfContextsThatNeverEndAreLimited(t *testing.T) {
-	var l Line
+// watchAnother lets a new context, which never ends, wait for the append at position seq in a crowd.
+func watchAnother(l *Line, seq uint64) bool {
 	l.mu.waiters.durable = watchCrowd
-	for range 2 * maxWatches {
-		ctx, cancel := context.WithCancel(t.Context())
-		t.Cleanup(cancel)
-		l.mu.watches.credit = watchCredit
-		l.watches(ctx, 1)
-	}
-	defer l.mu.watches.forget()
-	require.Equal(t, maxWatches, len(l.mu.watches.byDone), "the watches grow without a limit")
+	l.mu.watches.credit = watchCredit
+	return l.watched(make(chan struct{}), seq)
 }
 
-// lasting is a context that can end, but does not. It counts the functions that wait for its end.
-type lasting struct {
+func TestFullTableOfWatchesDropsOnlyThoseWithoutARider(t *testing.T) {
+	var l Line
+	defer l.endWatches()
+	for range maxWatches {
+		require.True(t, watchAnother(&l, 1))
+	}
+	require.False(t, watchAnother(&l, 1), "a rider has lost its watch")
+	l.mu.synced = 1
+	require.True(t, watchAnother(&l, 2), "contexts that never end fill the table for good")
+	require.Equal(t, maxWatches, len(l.mu.watches.byDone))
+}
+
+// recycled is the context of a program that uses it again once its calls have returned.
+type recycled struct {
 	context.Context
-	done  chan struct{}
-	funcs int
+	t    *testing.T
+	done chan struct{}
+	back atomic.Bool // the program has it back
 }
 
-func (c *lasting) Done() <-chan struct{} { return c.done }
-
-func (c *lasting) AfterFunc(func()) (stop func() bool) {
-	c.funcs++
-	return func() bool {
-		c.funcs--
-		return true
-	}
+func (c *recycled) Done() <-chan struct{} {
+	assert.False(c.t, c.back.Load(), "the log calls a context after its append has returned")
+	return c.done
 }
 
-func TestContextDoesNotKeepAnIdleOrClosedLogAlive(t *testing.T) {
-	for name, end := range map[string]func(*Line){
-		"idle":   func(*Line) { pass(2 * RestAfter) },
-		"closed": func(l *Line) { _ = l.Close() }, // the cleanup of open checks the error
+func (c *recycled) Err() error {
+	c.Done()
+	return nil
+}
+
+func TestWatchEndsWithoutCallingItsContext(t *testing.T) {
+	for name, end := range map[string]func(*Line, *recycled){
+		"ended":  func(_ *Line, c *recycled) { close(c.done) },
+		"idle":   func(*Line, *recycled) { pass(2 * RestAfter) },
+		"closed": func(l *Line, _ *recycled) { _ = l.Close() }, // the cleanup of open checks the error
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, turn := held(t, watchCredit)
-				c := &lasting{Context: ctx, done: make(chan struct{})}
+				c := &recycled{Context: ctx, t: t, done: make(chan struct{})}
 				callers := call(t, l, 2*watchCrowd, func(context.Context, *Line) error { return begin(c, l) })
-				require.Equal(t, 1, c.funcs)
+				_, watches := census(l)
+				require.Equal(t, 1, watches)
 				turn.end()
 				requireServed(t, callers)
-				end(l)
-				synctest.Wait()
-				require.Zero(t, c.funcs, "the context still refers to the log")
+				c.back.Store(true)
+				end(l, c)
+				_, watches = census(l)
+				require.Zero(t, watches, "the goroutine of the watch stays")
 			})
 		})
 	}
