@@ -27,6 +27,7 @@
 //	committer  a caller that waits for its append
 //	waiter     a parked caller that can be woken with the lead, or leave
 //	rider      a parked committer that is woken only with all others of its queue, and never with the lead
+//	crowd      many committers that wait for the same sync
 //	dismiss    wake all riders before their outcome is known
 //	watch      dismisses the riders when a context ends, so that a caller with that context can ride
 //	flusher    the goroutine that leads if no caller does
@@ -40,7 +41,7 @@
 // An append passes through these, in this order:
 //
 //	entry.go    what the caller appends
-//	order.go    gives it a position and LSNs; queue.go has the memory; short.go does so for one record in a crowd
+//	order.go    gives it a position and LSNs; short.go does so for one record in a crowd; queue.go has the memory
 //	admit.go    whether it may enter the queue; backlog.go and stall.go say why not; cancel.go ends such a wait
 //	turn.go     who leads and who waits; gather.go says when the lead stays free; flusher.go leads for absent callers
 //	waiters.go  the waiters; riders.go and gate.go have the riders, and watch.go their contexts

@@ -55,8 +55,8 @@ func (g *gate) outcome(seq uint64) error {
 	return nil
 }
 
-// arrivals counts the callers that arrive at a gate. It stands in for the lock of a [sync.Cond], so woken riders do not queue up
-// for one. Wait calls Unlock once the next Broadcast is certain to wake the caller.
+// arrivals counts the callers that arrive at a gate. It stands in for the lock of a [sync.Cond], so woken riders do
+// not queue up for one. Wait calls Unlock once the next Broadcast is certain to wake the caller.
 type arrivals struct {
 	n   atomic.Int64  // negative while await is parked: minus the riders that are missing
 	all chan struct{} // holds one: the last missing rider has arrived

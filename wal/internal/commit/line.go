@@ -106,9 +106,9 @@ type Events struct {
 // woken by one call. That holds for Append, for Begin, and for Wait after AppendAsync. See riders.go.
 //
 // A caller whose context can end never leads, since no context can end a sync. It rides if the Line watches that context, as
-// it does for the contexts that a crowd uses again and again. When such a context ends, the Line dismisses all riders. Its
-// callers leave, and the others wait anew. See watch.go. Any other caller with a context is a waiter, and so is each caller
-// of a relaxed log.
+// it does for the contexts that a crowd uses again and again. When such a context ends, the Line dismisses all riders. Those
+// with that context leave, and the others wait anew. See watch.go. Any other caller with a context is a waiter, and so is
+// each caller of a relaxed log.
 type Line struct {
 	// Set by New, then read-only.
 	Config

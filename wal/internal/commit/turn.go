@@ -67,7 +67,7 @@ func (l *Line) await(ctx context.Context, w want, s step) error {
 			if err := s.gate.outcome(w.seq); err != errUndecided {
 				return err
 			}
-			w.done = nil // as a waiter, it is not woken by the end of each other context
+			w.done = nil // so that a caller with a context is dismissed only once
 			l.mu.Lock()
 			s = l.nextStep(w)
 			l.mu.Unlock()
