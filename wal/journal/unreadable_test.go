@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -66,6 +67,8 @@ func TestBadPageLosesNoRecordSilently(t *testing.T) {
 					require.NoError(t, err)
 				}
 				r.fill(1, "other")
+				// Let the log seal its segments. A segment without a seal needs the first page of the next one.
+				time.Sleep(10 * time.Millisecond)
 				end(r)
 				for _, page := range badpage.All(t, r.disk, root) {
 					for _, readOnly := range []bool{true, false} { // without the journal
