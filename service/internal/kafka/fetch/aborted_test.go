@@ -31,3 +31,15 @@ func TestAResultWithAnAbortEndsBeforeACompactedBatch(t *testing.T) {
 	require.False(t, s.mayLackMarker(tail))
 	require.True(t, s.mayLackMarker(compacted))
 }
+
+// notAborted is a cursor at a batch of no aborted transaction.
+type notAborted struct{ engine.Cursor }
+
+func (notAborted) Aborted() (uint64, bool) { return 0, false }
+
+func TestAListedAbortBeginsAfterTheCompactedBatches(t *testing.T) {
+	var s source
+	s.noteAborted(notAborted{}, entry.Entry{Header: entry.Header{Compacted: true, Base: 1, Count: 3}})
+	s.noteAborted(abortedSince{first: 2}, entry.Entry{Header: entry.Header{Base: 4, Count: 1, Producer: entry.Producer{ID: 7}}})
+	require.Equal(t, []abortedTransaction{{ProducerID: 7, FirstOffset: 4}}, s.result.AbortedTransactions)
+}
