@@ -1,13 +1,24 @@
 // Package wal is a write-ahead log. A storage engine, a raft group or a queue appends each
 // change to it before it applies the change, and replays the log at start.
 //
-// [Open] a directory, append records with [Log.Append], read them with [Log.Records]. By
-// default an append returns when its record is durable. Concurrent appends share one write and
-// one sync.
+// Most programs need five calls:
 //
-// The file docs/library/tasks.md says how to use the log for raft and other tasks. For many logs in
-// one process, use package streams: its logs share the syncs. For items that consumers take and
-// acknowledge, use package queue.
+//   - [Open] creates the log, or recovers it after a crash.
+//   - [Log.Append] adds a record, and returns after its fsync. Concurrent appends share one write
+//     and one fsync: group commit.
+//   - [Log.Records] replays the records, and verifies their checksums.
+//   - [Log.TruncateFront] drops the old records once a snapshot has them.
+//   - [Log.Close] ends the work, and unlocks the directory.
+//
+// The default [Options] lose nothing. Three are worth a look:
+//
+//   - Logger hears of recoveries, slow syncs and a full disk. By default the log is silent.
+//   - KeepFree refuses records before the disk is full, so that a snapshot still fits.
+//   - Sync lets appends return before the fsync, if a power loss may take the newest records.
+//
+// The file docs/library/log.md teaches the calls with examples, and says which append to take. For
+// many logs in one process, use package streams: its logs share the syncs. For items that consumers
+// take and acknowledge, use package queue. The rest of this comment is the exact contract.
 //
 // # Words
 //
