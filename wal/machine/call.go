@@ -38,6 +38,9 @@ func (m *Machine[S, R]) Do(ctx context.Context, record []byte) (result R, err er
 
 // DoBatch is [Machine.Do] for several records, and returns their results. A view sees all of them or none, also in a
 // follower and after a crash.
+//
+// A batch is no transaction: if Apply rejects one record, the others still take effect. Put changes that must succeed
+// together into one record.
 func (m *Machine[S, R]) DoBatch(ctx context.Context, records ...[]byte) ([]R, error) {
 	return m.newRequest(records...).runBatch(ctx)
 }
