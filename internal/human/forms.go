@@ -17,10 +17,11 @@ mark decimals.
   accepted  4096   10MB   1.5GB   1MiB   1 mib   1,048,576
   refused   1,5GB   1,500GB   4.000
 
-A rate is a size, with or without "/s". A unit that may mean bits is refused.
+A rate is a size, with or without "/s". It always counts bytes, never bits.
+The usual ways to write a rate of bits are refused.
 
-  accepted  50MiB   50MiB/s
-  refused   50Mb/s
+  accepted  50MiB   50MiB/s   50Mb   50mb/s
+  refused   50Mb/s   50Mbit   50Mbps
 
 A duration needs a unit, and is at most 292 years. A day has 24 hours, and a year has
 365 days. There is no unit for months.
