@@ -24,7 +24,7 @@ func Example() {
 	for _, command := range []string{"first", "second"} {
 		snapshots, err := raft.NewFileSnapshotStore(dir, 2, io.Discard)
 		check(err)
-		store, err := hashiraft.Open(filepath.Join(dir, "log"), snapshots, nil)
+		store, err := hashiraft.Open(filepath.Join(dir, "raft.db"), snapshots, nil)
 		check(err)
 
 		config := raft.DefaultConfig()

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -25,9 +26,10 @@ func check(err error) {
 
 // goBack is the manual's way back to raft-boltdb, for the stopped node in dir.
 func goBack(ctx context.Context, dir string, snapshots raft.SnapshotStore, keys, uint64Keys [][]byte) {
-	store, err := hashiraft.Open(filepath.Join(dir, "log"), snapshots, &hashiraft.Options{Log: wal.Options{MustExist: true}})
+	path := filepath.Join(dir, "raft.db")
+	store, err := hashiraft.Open(path, snapshots, &hashiraft.Options{Log: wal.Options{MustExist: true}})
 	check(err)
-	draft := filepath.Join(dir, "raft.db.new")
+	draft := path + ".new"
 	check(os.RemoveAll(draft)) // an existing file would keep its entries
 	back, err := raftboltdb.NewBoltStore(draft)
 	check(err)
@@ -40,21 +42,23 @@ func goBack(ctx context.Context, dir string, snapshots raft.SnapshotStore, keys,
 	check(walmigrate.CopyStable(ctx, back, store, keys, uint64Keys, nil))
 	check(errors.Join(back.Close(), store.Close()))
 
-	check(os.Rename(draft, filepath.Join(dir, "raft.db")))
+	check(os.Rename(path, path+".tidemark"))
+	check(os.Rename(draft, path))
 	check(files.OS().SyncDir(dir))
 }
 
-// wentBack returns the store of raft-boltdb of a node that has run on hashiraft. Its first store
-// and an interrupted attempt are in the way.
+// wentBack returns the store of raft-boltdb of a node that was killed on hashiraft. An interrupted
+// attempt is in the way.
 func wentBack(t *testing.T, run func(*hashiraft.Store)) (store, raft.SnapshotStore) {
 	dir := t.TempDir()
-	for _, name := range []string{"raft.db", "raft.db.new"} {
-		stale := must(raftboltdb.NewBoltStore(filepath.Join(dir, name)))
-		require.NoError(t, errors.Join(stale.StoreLog(entry(1)), stale.Close()))
-	}
-	s := must(hashiraft.Open(filepath.Join(dir, "log"), nil, nil))
-	run(s)
-	require.NoError(t, s.Close())
+	stale := must(raftboltdb.NewBoltStore(filepath.Join(dir, "raft.db.new")))
+	require.NoError(t, errors.Join(stale.StoreLog(entry(1)), stale.Close()))
+	synctest.Test(t, func(t *testing.T) {
+		running := t.TempDir()
+		run(ours(t, running))
+		synctest.Wait() // no file changes during the copy
+		require.NoError(t, os.CopyFS(filepath.Join(dir, "raft.db"), os.DirFS(running)))
+	})
 	snapshots := snapshot(t, dir, 699, 6)
 
 	goBack(t.Context(), dir, snapshots, [][]byte{[]byte("name")}, [][]byte{[]byte("count")})
@@ -66,6 +70,7 @@ func wentBack(t *testing.T, run func(*hashiraft.Store)) (store, raft.SnapshotSto
 func TestWayBackKeepsEntriesAndKeys(t *testing.T) {
 	back, _ := wentBack(t, func(s *hashiraft.Store) { fill(t, s) })
 	requireFilled(t, back)
+	require.NoError(t, back.StoreLog(entry(700)))
 }
 
 func TestWayBackWorksForAFollowerWithoutEntries(t *testing.T) {
@@ -84,4 +89,5 @@ func TestWayBackWorksForAFollowerWithoutEntries(t *testing.T) {
 	node := must(raft.NewRaft(config, new(raft.MockFSM), back, back, snapshots, transport))
 	require.NoError(t, node.Shutdown().Error())
 	require.Equal(t, []uint64{9, 699}, []uint64{node.CurrentTerm(), node.LastIndex()})
+	require.NoError(t, back.StoreLog(entry(700)))
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/adapter/hashiraft"
 )
 
 func TestCommand(t *testing.T) {
@@ -61,21 +63,33 @@ func TestNodeThatHasOnlyVotedNeedsTheFlagThatTheErrorNames(t *testing.T) {
 	require.Contains(t, out.String(), "log has the term, the vote and no entries")
 }
 
-func TestCommandOfTheManual(t *testing.T) {
+// The manual keeps the path of the store, so that each program refuses the store of the other.
+func TestCommandsOfTheManual(t *testing.T) {
 	page, err := os.ReadFile("../../../../../docs/adapters/hashiraft.md")
 	require.NoError(t, err)
-	block := regexp.MustCompile("```sh\nhashiraft-migrate (.*)\n```").FindStringSubmatch(string(page))
+	block := regexp.MustCompile("```sh\nmv (.*) (.*)\nhashiraft-migrate (.*)\n```").FindStringSubmatch(string(page))
 	require.NotNil(t, block)
 
+	const path = "node/raft.db"
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.Mkdir("node", 0o700))
-	old, err := raftboltdb.NewBoltStore("node/raft.db")
+	old, err := raftboltdb.NewBoltStore(path)
 	require.NoError(t, err)
 	require.NoError(t, old.StoreLog(&raft.Log{Index: 1, Term: 1}))
 	require.NoError(t, old.SetUint64([]byte("CurrentTerm"), 1))
 	require.NoError(t, old.Close())
+	_, err = hashiraft.Open(path, nil, nil)
+	require.ErrorIs(t, err, hashiraft.ErrForeign)
 
+	require.NoError(t, os.Rename(block[1], block[2]))
 	var out strings.Builder
-	require.Zero(t, run(strings.Fields(block[1]), &out, &out), &out)
-	require.Contains(t, out.String(), "node/log has the term, the vote and the entries 1 to 1")
+	require.Zero(t, run(strings.Fields(block[3]), &out, &out), &out)
+	require.Contains(t, out.String(), path+" has the term, the vote and the entries 1 to 1")
+
+	_, err = raftboltdb.NewBoltStore(path)
+	require.Error(t, err)
+	store, err := hashiraft.Open(path, nil, nil)
+	require.NoError(t, err)
+	require.NoError(t, store.GetLog(1, new(raft.Log)))
+	require.NoError(t, store.Close())
 }
