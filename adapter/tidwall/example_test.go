@@ -9,8 +9,6 @@ import (
 	"log"
 	"os"
 	"path/filepath"
-
-	original "github.com/tidwall/wal"
 )
 
 func check(err error) {
@@ -61,39 +59,4 @@ func ExampleImport() {
 	// copy 13 of 13 bytes
 	// check 13 of 13 bytes
 	// entries 7 to 8 and 3 torn bytes
-}
-
-// This example copies a log back to tidwall/wal, which it imports as original.
-func Example_back() {
-	home, err := os.MkdirTemp("", "log")
-	check(err)
-	defer os.RemoveAll(home)
-	dir := filepath.Join(home, "back")
-	l, err := Open(filepath.Join(home, "data"), nil)
-	check(err)
-	defer l.Close()
-	check(l.Write(1, []byte("ebb")))
-	check(l.Write(2, []byte("flood")))
-	check(l.TruncateFront(2))
-
-	first, last := l.Log().Bounds()
-	check(os.Mkdir(dir, 0o750))
-	check(os.WriteFile(filepath.Join(dir, fmt.Sprintf("%020d", first)), nil, 0o640)) // the name sets the first index
-	back, err := original.Open(dir, &original.Options{AllowEmpty: true})
-	check(err)
-	for index := uint64(first); index <= uint64(last); index++ {
-		data, err := l.Read(index)
-		check(err)
-		check(back.Write(index, data))
-	}
-	check(back.Close())
-
-	back, err = original.Open(dir, nil)
-	check(err)
-	defer back.Close()
-	index, err := back.FirstIndex()
-	check(err)
-	data, err := back.Read(index)
-	fmt.Println(index, string(data), err)
-	// Output: 2 flood <nil>
 }

@@ -8,6 +8,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	original "github.com/tidwall/wal"
+
+	wal "github.com/tidemark/tidemark/adapter/tidwall"
 )
 
 func TestOutputAndExitCode(t *testing.T) {
@@ -54,4 +57,40 @@ func TestCommandsOfTheManual(t *testing.T) {
 	require.Zero(t, run(strings.Fields(block[3]), &out, &out), &out)
 	require.Contains(t, out.String(), "entries 7 to 8")
 	require.FileExists(t, "data/FRONT")
+}
+
+func TestTrialOfTheManualLeavesTheOldLogUsable(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/adapters/tidwall.md")
+	require.NoError(t, err)
+	block := regexp.MustCompile("```sh\ntidwall-import (.*)\n```").FindStringSubmatch(string(page))
+	require.NotNil(t, block)
+
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.Mkdir("data", 0o700))
+	require.NoError(t, os.WriteFile("data/00000000000000000007", []byte("\x01a\x01b"), 0o600))
+	var out strings.Builder
+	require.Zero(t, run(strings.Fields(block[1]), &out, &out), &out)
+
+	trial, err := wal.Open("trial", nil)
+	require.NoError(t, err)
+	requireEntriesAndWrite(t, trial)
+	old, err := original.Open("data", nil)
+	require.NoError(t, err)
+	requireEntriesAndWrite(t, old)
+}
+
+type eitherLog interface {
+	Read(index uint64) ([]byte, error)
+	Write(index uint64, data []byte) error
+	Close() error
+}
+
+func requireEntriesAndWrite(t *testing.T, l eitherLog) {
+	for index, want := range map[uint64]string{7: "a", 8: "b"} {
+		data, err := l.Read(index)
+		require.NoError(t, err)
+		require.Equal(t, want, string(data))
+	}
+	require.NoError(t, l.Write(9, []byte("c")))
+	require.NoError(t, l.Close())
 }
