@@ -82,7 +82,7 @@ the set is marked as restored. repair prints what each stream has, and exits wit
 flag changes nothing while "walctl recover" would save more.
 
 The exit code is 0 if the log is whole now, or as a crash leaves it. It is 0 too if
-repair has replaced all files with bad sectors, and the program can start. It is 1 if a
+repair has replaced all files with bad sectors, and the log opens again. It is 1 if a
 bad sector is left in a segment, and 2 if damage is.`,
 	examples: []example{
 		{"walctl repair -n /var/lib/db/wal", "shows what it would do"},

@@ -213,6 +213,49 @@ func TestRepairGivesUpOnlyTheRecordsInABadSectorAndOnlyWhenTold(t *testing.T) {
 	})
 }
 
+// replay reads longLog from its start, as the engine of the manual does. It returns the last record that it got.
+func replay(t *testing.T, fsys vfs.FS, where string) (last wal.LSN, err error) {
+	l, err := wal.Open(dir, &wal.Options{FS: fsys})
+	require.NoError(t, err, where)
+	defer l.Close()
+	last = longFirst - 1
+	for r, err := range l.Records(longFirst) {
+		if err != nil {
+			return last, err
+		}
+		require.Equal(t, longRecord(r.LSN), string(r.Data), where)
+		last = r.LSN
+	}
+	return last, nil
+}
+
+var endingLoss = regexp.MustCompile(`-accept-loss (\S+) (?:and )?-reuse-lsns`)
+
+func TestAdviceForABadSectorStartsAProgramThatReplays(t *testing.T) {
+	stopped := 0
+	eachSector(t, func(*memfs.Mem) {}, func(mem *memfs.Mem, s sector, where string) {
+		if hiddenBy(t, mem, s) == nil {
+			return
+		}
+		fsys := s.on(mem)
+		warnings := obey(t, fsys, dir)
+		before, err := replay(t, mem.Clone(), where)
+		if err == nil {
+			return
+		}
+		stopped++
+		require.Contains(t, warnings, "replays the log may then fail at the gap", where)
+		advice := walctl(fsys, "", "repair", dir).out
+		loss := endingLoss.FindStringSubmatch(advice)
+		require.NotNil(t, loss, where+advice)
+		answers(t, fsys, "repair -accept-loss "+loss[1]+" -reuse-lsns log", exitSound, "")
+		last, err := replay(t, fsys, where)
+		require.NoError(t, err, where)
+		require.Contains(t, []wal.LSN{before, min(before, 50)}, last, where) // 51 begins the batch
+	})
+	require.NotZero(t, stopped)
+}
+
 var missingRange = regexp.MustCompile(`missing: (?:the )?records? (?:from LSN )?(\d+)(?: to (\d+)|( on))?`)
 
 // inRanges returns the records of longLog that the text calls missing.

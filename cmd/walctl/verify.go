@@ -32,7 +32,7 @@ The first line is the verdict. It decides the exit code:
   unknown    1  a file cannot be read
 
 After a bad sector, verify goes on. It lists the records that the sector hides, says
-whether the program starts, and names the repair.
+whether the log opens, and names the repair.
 
 If the log is that of an etcdraft node, verify checks its snapshot file too. If that
 is damaged or missing, the verdict is corrupt.

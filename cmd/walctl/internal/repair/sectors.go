@@ -220,7 +220,7 @@ func (r *repairer) reportReplaced(ctx context.Context, done *target) (Result, er
 		return result, nil
 	}
 	result.Loss = ""
-	result.Summary = "the log has no bad sector any more, and the program can start"
+	result.Summary = "the log has no bad sector any more, and Open succeeds"
 	result.Advice = []string{"Zeros are in the place of those bytes. Until the log drops that segment, verify reports them as damage, and a new backup fails."}
 	if u := done.sectors.givenUp; u != nil {
 		result.Advice = append(result.Advice, u.GapConsequences()...)

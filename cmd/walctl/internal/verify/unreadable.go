@@ -265,6 +265,10 @@ func (u *Unreadable) GapConsequences() (lines []string) {
 	if u.stopsReaders() {
 		lines = append(lines, "A reader then ends at the gap with a CorruptError. The program can go on with a Seek to its field Next.")
 	}
+	if u.Kind == kind.Plain && (u.stopsReaders() || u.Records() != noRecords) {
+		lines = append(lines, "A program that replays the log may then fail at the gap. "+
+			"If it does, run repair once more: it prints how to end the log before the gap.")
+	}
 	if u.hidesEnd() {
 		lines = append(lines, fmt.Sprintf("The log then goes on with LSN %d, which a lost record may have had.", u.passed.Next))
 	}
