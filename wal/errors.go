@@ -132,8 +132,10 @@ func publicly(err error) error {
 	return err
 }
 
-// CorruptError says which durable data is damaged: the path, the offset, the LSN and the reason.
+// CorruptError says which durable data is damaged: the path, the offset, the LSN and the reason. Calls return
+// it as a *CorruptError. After a read, its field Next is the LSN at which a reader can go on.
 type CorruptError = segment.CorruptError
 
-// UnreadableError says which bytes the disk cannot read: the path, the offset and the LSNs.
+// UnreadableError says which bytes the disk cannot read: the path, the offset and the LSNs. Calls return it as
+// an *UnreadableError. After a read, its field Next is the LSN at which a reader can go on.
 type UnreadableError = segment.UnreadableError
