@@ -44,7 +44,7 @@ part kernel 'real file systems: power cuts, the simulated disk beside them, odd 
 part nobody 'go test ./... with Go 1.27, as the user nobody, on a tmpfs, with a space in its path' as_nobody "$root"
 part wine 'the log and walctl for Windows' 'bash .ci/wine ./wal/... ./segment ./index ./recovery ./internal/... ./cmd/... -timeout 30m' "$log cmd .ci/wine"
 part processors 'the format and recovery on arm64, 386 and s390x, which continue the logs of each other' on_other_processors 'index segment recovery fuzz :!fuzz/mutants' "$log cmd"
-part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter .ci/seaweedfs' "$log cmd service"
+part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter .ci/seaweedfs bench/engines/etcdraft' "$log cmd service"
 part collector "the OpenTelemetry collector's own tests on adapter/otel, and a real collector with 20 kills and with unreadable items" with_collector 'adapter/otel bench/engines/otel bench/engines/internal/baddisk bench/engines/go.mod' "$log adapter/compress"
 part service 'the server at scale ci, with Chromium, real write errors and the obedient operator' service_at_ci 'service docs/cluster' "$below_service cmd"
 part committed '5,000 histories of transactions, backups, restores and forced promotions' committed_records service/cmd/tidemark "$below_service service"
@@ -265,6 +265,8 @@ adapters_at_ci() {
 		step "$dir"
 		TEST_SCALE=ci go test -C "$dir" ./... -timeout 30m
 	done
+	step "the manual's ways from and to etcd's wal"
+	go test -C bench/engines ./etcdraft -run 'MovesBack|WayBack'
 }
 
 with_collector() {
