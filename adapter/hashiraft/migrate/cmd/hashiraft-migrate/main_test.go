@@ -67,7 +67,7 @@ func TestNodeThatHasOnlyVotedNeedsTheFlagThatTheErrorNames(t *testing.T) {
 func TestCommandsOfTheManual(t *testing.T) {
 	page, err := os.ReadFile("../../../../../docs/adapters/hashiraft.md")
 	require.NoError(t, err)
-	block := regexp.MustCompile("```sh\nmv (.*) (.*)\nhashiraft-migrate (.*)\n```").FindStringSubmatch(string(page))
+	block := regexp.MustCompile("```sh\nmv -n (.*) (.*)\nhashiraft-migrate (.*)\n```").FindStringSubmatch(string(page))
 	require.NotNil(t, block)
 
 	const path = "node/raft.db"
@@ -83,6 +83,14 @@ func TestCommandsOfTheManual(t *testing.T) {
 
 	require.NoError(t, os.Rename(block[1], block[2]))
 	var out strings.Builder
+
+	// A supervisor restarts the old program too early. The manual says to remove the file that it makes.
+	early, err := raftboltdb.NewBoltStore(path)
+	require.NoError(t, err)
+	require.NoError(t, early.Close())
+	require.NotZero(t, run(strings.Fields(block[3]), &out, &out), &out)
+	require.NoError(t, os.Remove(path))
+
 	require.Zero(t, run(strings.Fields(block[3]), &out, &out), &out)
 	require.Contains(t, out.String(), path+" has the term, the vote and the entries 1 to 1")
 
