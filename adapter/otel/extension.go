@@ -27,6 +27,7 @@ type storageExtension struct {
 	settings component.TelemetrySettings
 	prepare  func() (*wal.Codec, error) // runs once: another extension may ask for a client before Start
 	health   health
+	metrics  *metrics
 
 	mu      sync.Mutex
 	source  storage.Extension // of Config.ImportFrom
@@ -71,6 +72,7 @@ func (e *storageExtension) Shutdown(ctx context.Context) error {
 	for _, c := range clients {
 		errs = append(errs, c.Close(ctx))
 	}
+	errs = append(errs, e.metrics.registration.Unregister())
 	return errors.Join(errs...)
 }
 
@@ -114,10 +116,6 @@ func (e *storageExtension) open(ctx context.Context, o owner) (*storageClient, e
 	if err := e.takeOver(ctx, o, dir, opts); err != nil {
 		return nil, err
 	}
-	metrics, err := observe(e.settings.MeterProvider, o, opts.Counters)
-	if err != nil {
-		return nil, err
-	}
 	c, err := openPatiently(ctx, e.config.Timeout, dir, opts, func(problem error) {
 		if problem != nil {
 			logger.Error("the storage has a problem", zap.Error(problem))
@@ -127,11 +125,12 @@ func (e *storageExtension) open(ctx context.Context, o owner) (*storageClient, e
 		e.health.set(o, problem)
 	})
 	if err != nil {
-		return nil, errors.Join(err, metrics.Unregister())
+		return nil, err
 	}
+	e.metrics.add(o, opts.Counters)
 	return &storageClient{client: c, close: sync.OnceValue(func() error {
 		defer e.forget(o)
-		return errors.Join(c.Close(), metrics.Unregister())
+		return c.Close()
 	})}, nil
 }
 
@@ -150,6 +149,7 @@ func openPatiently(ctx context.Context, timeout time.Duration, dir string, opts 
 
 func (e *storageExtension) forget(o owner) {
 	e.health.set(o, nil)
+	e.metrics.remove(o)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(e.clients, o)

@@ -34,8 +34,12 @@ func create(_ context.Context, settings extension.Settings, config component.Con
 	if c.ImportFrom != nil && *c.ImportFrom == settings.ID {
 		return nil, fmt.Errorf("import_from names %s itself, want the storage extension that has the old data", settings.ID)
 	}
+	m, err := newMetrics(settings.MeterProvider.Meter(scope))
+	if err != nil {
+		return nil, err
+	}
 	return &storageExtension{
-		config: *c, settings: settings.TelemetrySettings, prepare: sync.OnceValues(c.prepare),
+		config: *c, settings: settings.TelemetrySettings, prepare: sync.OnceValues(c.prepare), metrics: m,
 		health: health{problems: map[owner]error{}}, clients: map[owner]*storageClient{}, claimed: map[string]bool{},
 	}, nil
 }

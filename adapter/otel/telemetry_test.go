@@ -2,6 +2,7 @@ package otel
 
 import (
 	"bytes"
+	"errors"
 	"io/fs"
 	"os"
 	"strings"
@@ -29,7 +30,9 @@ type (
 	meter struct {
 		noop.Meter
 		noop.Observer
-		collect metric.Callback
+		embedded.Registration
+		collect metric.Callback // nil unless it is registered
+		locked  bool            // a collection holds the SDK's mutex
 		values  map[string]int64
 		labels  attribute.Set // of the last value
 	}
@@ -52,9 +55,22 @@ func (*meter) Int64ObservableGauge(name string, _ ...metric.Int64ObservableGauge
 	return instrument{name: name}, nil
 }
 
+var errLocked = errors.New("the SDK would wait for the collection")
+
 func (m *meter) RegisterCallback(collect metric.Callback, _ ...metric.Observable) (metric.Registration, error) {
+	if m.locked {
+		return nil, errLocked
+	}
 	m.collect = collect
-	return noop.Registration{}, nil
+	return m, nil
+}
+
+func (m *meter) Unregister() error {
+	if m.locked {
+		return errLocked
+	}
+	m.collect = nil
+	return nil
 }
 
 func (m *meter) ObserveInt64(i metric.Int64Observable, value int64, opts ...metric.ObserveOption) {
@@ -62,15 +78,44 @@ func (m *meter) ObserveInt64(i metric.Int64Observable, value int64, opts ...metr
 	m.values[strings.TrimPrefix(i.(instrument).name, metricPrefix)] = value
 }
 
+func TestNoClientWaitsForACollectionOfMetrics(t *testing.T) {
+	m := new(meter)
+	e := newMeteredExtension(t, Config{Directory: t.TempDir()}, provider{meter: m})
+	m.locked = true
+	defer func() { m.locked = false }()
+	fill(t, e, "0", "item")
+}
+
+func TestMetricsEndWithTheirClient(t *testing.T) {
+	m := &meter{values: map[string]int64{}}
+	e := newMeteredExtension(t, Config{Directory: t.TempDir()}, provider{meter: m})
+	first := clientOf(t, e)
+	second, err := e.GetClient(ctx, traces.kind, traces.id, "logs")
+	require.NoError(t, err)
+	require.NoError(t, second.Set(ctx, "0", []byte("item")))
+
+	require.NoError(t, first.Close(ctx))
+	require.NoError(t, m.collect(ctx, m))
+	require.EqualValues(t, 5, m.values["size"])
+	require.Equal(t, attribute.NewSet(attribute.String("client", "exporter otlp/eu/1 logs")), m.labels)
+
+	require.NoError(t, second.Close(ctx))
+	clear(m.values)
+	require.NoError(t, m.collect(ctx, m))
+	require.Empty(t, m.values)
+
+	require.NoError(t, e.Shutdown(ctx))
+	require.Nil(t, m.collect)
+}
+
 func TestDamageAndRefusalsAreReported(t *testing.T) {
-	e := newExtension(t, Config{Directory: t.TempDir(), MaxSize: 100})
+	m := &meter{values: map[string]int64{}}
+	e := newMeteredExtension(t, Config{Directory: t.TempDir(), MaxSize: 100}, provider{meter: m})
 	fill(t, e, "0", "first", "1", "second", "2", "third")
 	path, data := firstSegment(t, e.config)
 	require.NoError(t, os.WriteFile(path, bytes.Replace(data, []byte("second"), []byte("broken"), 1), 0o600))
 
-	m := &meter{values: map[string]int64{}}
 	core, lines := observer.New(zap.WarnLevel)
-	e.settings.MeterProvider = provider{meter: m}
 	e.settings.Logger = zap.New(core)
 	c := clientOf(t, e)
 	value, err := c.Get(ctx, "1")
@@ -113,9 +158,9 @@ func TestUnreadableItemIsReportedWithARemedyThatWorks(t *testing.T) {
 	}
 
 	useKeys("1", "3")
-	e, h, m := newExtension(t, config), new(host), &meter{values: map[string]int64{}}
+	h, m := new(host), &meter{values: map[string]int64{}}
+	e := newMeteredExtension(t, config, provider{meter: m})
 	core, lines := observer.New(zap.ErrorLevel)
-	e.settings.MeterProvider = provider{meter: m}
 	e.settings.Logger = zap.New(core)
 	require.NoError(t, e.Start(ctx, h))
 	c := clientOf(t, e)

@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/collector/component/componentstatus"
 	"go.opentelemetry.io/collector/extension"
 	"go.opentelemetry.io/collector/extension/xextension/storage"
+	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 	"go.uber.org/zap"
 )
@@ -35,7 +36,12 @@ func (h *host) GetExtensions() map[component.ID]component.Component {
 
 func newExtension(t *testing.T, c Config) *storageExtension {
 	t.Helper()
-	telemetry := component.TelemetrySettings{Logger: zap.NewNop(), MeterProvider: noop.NewMeterProvider()}
+	return newMeteredExtension(t, c, noop.NewMeterProvider())
+}
+
+func newMeteredExtension(t *testing.T, c Config, meters metric.MeterProvider) *storageExtension {
+	t.Helper()
+	telemetry := component.TelemetrySettings{Logger: zap.NewNop(), MeterProvider: meters}
 	f := NewFactory()
 	e, err := f.Create(ctx, extension.Settings{ID: component.NewID(f.Type()), TelemetrySettings: telemetry}, &c)
 	require.NoError(t, err)
