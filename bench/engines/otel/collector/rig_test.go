@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -76,10 +77,17 @@ func (r *rig) kill() {
 	r.senders.Wait()
 }
 
+// stop fails with the collector's stacks if the shutdown hangs.
 func (r *rig) stop() {
 	r.awaitOutput("Everything is ready")
-	require.NoError(r.t, r.process.Process.Signal(os.Interrupt))
-	require.NoError(r.t, r.process.Wait())
+	process := r.process.Process
+	require.NoError(r.t, process.Signal(os.Interrupt))
+	hang := time.AfterFunc(time.Minute, func() { _ = process.Signal(syscall.SIGQUIT) }) // it may have just ended
+	defer hang.Stop()
+	if err := r.process.Wait(); err != nil {
+		_, stacks, _ := strings.Cut(r.output(), "SIGQUIT")
+		r.t.Fatalf("the shutdown has failed: %v\n%s", err, stacks)
+	}
 	r.senders.Wait()
 }
 
