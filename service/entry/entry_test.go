@@ -188,7 +188,7 @@ func TestBombsAreRefusedWithLittleMemory(t *testing.T) {
 }
 
 func FuzzEntry(f *testing.F) {
-	for i := range 3 {
+	for i := range 4 {
 		f.Add(worked(f, i))
 	}
 	f.Add(Trim(0).Append(nil))
@@ -212,7 +212,11 @@ func FuzzEntry(f *testing.F) {
 			require.ErrorIs(t, err, ErrMalformed)
 			return
 		}
-		require.True(t, len(records) == int(e.Count) || e.Compacted)
+		if e.Kind != KindRecords {
+			require.Empty(t, records) // although a marker takes an offset
+		} else if !e.Compacted {
+			require.Len(t, records, int(e.Count))
+		}
 		if e.Codec == Protobuf { // the other targets have Kafka batches with the right CRC
 			known := new(pb.RecordBatch) // a Kafka consumer gets no unknown fields
 			data, _ := proto.Marshal(&pb.RecordBatch{Records: records})
