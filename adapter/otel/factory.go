@@ -11,6 +11,7 @@ import (
 
 	"go.opentelemetry.io/collector/component"
 	"go.opentelemetry.io/collector/extension"
+	"go.opentelemetry.io/otel/metric/noop"
 )
 
 const defaultPermissions = "0750"
@@ -33,6 +34,9 @@ func create(_ context.Context, settings extension.Settings, config component.Con
 	c := config.(*Config)
 	if c.ImportFrom != nil && *c.ImportFrom == settings.ID {
 		return nil, fmt.Errorf("import_from names %s itself, want the storage extension that has the old data", settings.ID)
+	}
+	if settings.MeterProvider == nil {
+		settings.MeterProvider = noop.NewMeterProvider()
 	}
 	m, err := newMetrics(settings.MeterProvider.Meter(scope))
 	if err != nil {

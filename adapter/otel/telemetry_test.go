@@ -86,6 +86,11 @@ func TestNoClientWaitsForACollectionOfMetrics(t *testing.T) {
 	fill(t, e, "0", "item")
 }
 
+func TestTheExtensionNeedsNoMeterProvider(t *testing.T) {
+	e := newMeteredExtension(t, Config{Directory: t.TempDir()}, nil)
+	require.NoError(t, e.Start(ctx, new(host)))
+}
+
 func TestMetricsEndWithTheirClient(t *testing.T) {
 	m := &meter{values: map[string]int64{}}
 	e := newMeteredExtension(t, Config{Directory: t.TempDir()}, provider{meter: m})
