@@ -3,6 +3,8 @@ package main
 import (
 	"io"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -65,39 +67,73 @@ func TestNodeThatHasOnlyVotedNeedsTheFlagThatTheErrorNames(t *testing.T) {
 
 // The manual keeps the path of the store, so that each program refuses the store of the other.
 func TestCommandsOfTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../../../../docs/adapters/hashiraft.md")
-	require.NoError(t, err)
-	block := regexp.MustCompile("```sh\nmv -n (.*) (.*)\nhashiraft-migrate (.*)\n```").FindStringSubmatch(string(page))
-	require.NotNil(t, block)
-
-	const path = "node/raft.db"
+	rename, args := commandsOfTheManual(t)
 	t.Chdir(t.TempDir())
-	require.NoError(t, os.Mkdir("node", 0o700))
-	old, err := raftboltdb.NewBoltStore(path)
-	require.NoError(t, err)
-	require.NoError(t, old.StoreLog(&raft.Log{Index: 1, Term: 1}))
-	require.NoError(t, old.SetUint64([]byte("CurrentTerm"), 1))
-	require.NoError(t, old.Close())
-	_, err = hashiraft.Open(path, nil, nil)
+	writeBoltStore(t, nodeStore, 1)
+	_, err := hashiraft.Open(nodeStore, nil, nil)
 	require.ErrorIs(t, err, hashiraft.ErrForeign)
 
-	require.NoError(t, os.Rename(block[1], block[2]))
+	require.NoError(t, exec.Command("sh", "-c", rename).Run())
 	var out strings.Builder
 
-	// A supervisor restarts the old program too early. The manual says to remove the file that it makes.
-	early, err := raftboltdb.NewBoltStore(path)
+	// A supervisor restarts the old program too early. The manual says to move away the file that it makes.
+	early, err := raftboltdb.NewBoltStore(nodeStore)
 	require.NoError(t, err)
 	require.NoError(t, early.Close())
-	require.NotZero(t, run(strings.Fields(block[3]), &out, &out), &out)
-	require.NoError(t, os.Remove(path))
+	require.Error(t, exec.Command("sh", "-c", rename).Run())
+	require.NotZero(t, run(args, &out, &out), &out)
+	require.Contains(t, out.String(), "it is a file")
+	require.NoError(t, os.Rename(nodeStore, "empty.db"))
 
-	require.Zero(t, run(strings.Fields(block[3]), &out, &out), &out)
-	require.Contains(t, out.String(), path+" has the term, the vote and the entries 1 to 1")
+	require.Zero(t, run(args, &out, &out), &out)
+	require.Contains(t, out.String(), nodeStore+" has the term, the vote and the entries 1 to 1")
 
-	_, err = raftboltdb.NewBoltStore(path)
+	_, err = raftboltdb.NewBoltStore(nodeStore)
 	require.Error(t, err)
-	store, err := hashiraft.Open(path, nil, nil)
+	store, err := hashiraft.Open(nodeStore, nil, nil)
 	require.NoError(t, err)
 	require.NoError(t, store.GetLog(1, new(raft.Log)))
+	require.NoError(t, store.Close())
+}
+
+// A node that has moved and gone back may still have the old store of its first move.
+func TestCommandsOfTheManualStopAtALeftoverStore(t *testing.T) {
+	rename, args := commandsOfTheManual(t)
+	t.Chdir(t.TempDir())
+	leftover := args[0]
+	writeBoltStore(t, leftover, 1)
+	writeBoltStore(t, nodeStore, 5)
+
+	require.Error(t, exec.Command("sh", "-c", rename).Run())
+
+	require.NoError(t, os.Rename(leftover, "leftover.db"))
+	require.NoError(t, exec.Command("sh", "-c", rename).Run())
+	var out strings.Builder
+	require.Zero(t, run(args, &out, &out), &out)
+	require.Contains(t, out.String(), "the entries 1 to 5")
+}
+
+const nodeStore = "node/raft.db"
+
+// commandsOfTheManual returns the shell commands that rename the store, and the arguments of the migration.
+func commandsOfTheManual(t *testing.T) (rename string, args []string) {
+	t.Helper()
+	page, err := os.ReadFile("../../../../../docs/adapters/hashiraft.md")
+	require.NoError(t, err)
+	block := regexp.MustCompile("```sh\n(.*) &&\nhashiraft-migrate (.*)\n```").FindStringSubmatch(string(page))
+	require.NotNil(t, block)
+	return block[1], strings.Fields(block[2])
+}
+
+// writeBoltStore makes a store of raft-boltdb with the entries 1 to last.
+func writeBoltStore(t *testing.T, path string, last uint64) {
+	t.Helper()
+	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	store, err := raftboltdb.NewBoltStore(path)
+	require.NoError(t, err)
+	for i := range last {
+		require.NoError(t, store.StoreLog(&raft.Log{Index: i + 1, Term: 1}))
+	}
+	require.NoError(t, store.SetUint64([]byte("CurrentTerm"), 1))
 	require.NoError(t, store.Close())
 }
