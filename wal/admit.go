@@ -43,7 +43,7 @@ func (a *admission) admit(plan *recovery.Plan) error {
 			"If no other node is left, set the adapter's option AcceptRestored", ErrRestored, a.dir)
 	case !has.Admits(a.owns):
 		return fmt.Errorf("%w: %s has %s: %s, or set Options.ReadOnly", ErrOwned, a.dir, has.Name, has.HowToOpen)
-	case wants.OnDamage == kind.Passes && has != wants && !a.mayBecome(wants, plan): // that caller would give up another's records
+	case wants.OnDamage == kind.Passes && wants.BlankMeta != nil && has != wants && !a.mayBecome(wants, plan): // that caller would give up another's records
 		return fmt.Errorf("%w: the log in %s is no %s: choose another directory", ErrOwned, a.dir, wants.ID)
 	}
 	return a.askJournals(plan)

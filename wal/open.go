@@ -33,7 +33,7 @@ import (
 //
 // The errors:
 //   - [ErrLocked]: another Log has the directory open for writing.
-//   - [ErrOwned]: another package owns the log, such as streams or queue. The error says how to open it.
+//   - [ErrOwned]: another package owns the log, such as streams, queue or an adapter. The error says how to open it.
 //   - [ErrNeedsJournal]: the log is not whole without its journal.
 //   - [ErrRestored]: the log was restored or has given up records, and Options.RefuseRestored is set.
 //   - [CorruptError]: durable data is damaged. The error has the path, the offset and the LSN.

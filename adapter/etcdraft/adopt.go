@@ -22,7 +22,7 @@ type Adoption struct {
 }
 
 // adopt replaces the meta of a foreign log, and returns the new state.
-func (s *Storage) adopt(describe func(*wal.Log) (Adoption, error)) (state, error) {
+func (s *Storage) adopt(log *wal.Log, describe func(*wal.Log) (Adoption, error)) (state, error) {
 	a, err := describe(s.log)
 	if err != nil {
 		return state{}, err
@@ -36,7 +36,7 @@ func (s *Storage) adopt(describe func(*wal.Log) (Adoption, error)) (state, error
 	}
 	var b wal.Batch
 	b.SetMeta(st.encode(nil))
-	_, err = s.log.AppendBatch(&b) // the commit point
+	_, err = log.AppendBatch(&b) // the commit point
 	return st, err
 }
 

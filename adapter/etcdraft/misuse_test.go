@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -11,6 +12,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -106,8 +108,8 @@ func TestBadDirectoryWithAnotherLog(t *testing.T) {
 
 		_, err := etcdraft.Open(dir, o)
 		require.ErrorIs(t, err, want)
-		require.ErrorContains(t, err, `"`+meta+`"`)
-		log = must(wal.Open(dir, &o.Log))
+		require.ErrorContains(t, err, strings.TrimSuffix(meta, "/1"))
+		log = must(wal.Open(dir, &wal.Options{FS: o.Log.FS, ReadOnly: true}))
 		require.Equal(t, meta+"theirs", string(log.Meta())+string(must(log.Read(1, nil))))
 		require.NoError(t, log.Close())
 	}
@@ -124,7 +126,7 @@ func TestBadDirectoryWithFilesOfEtcd(t *testing.T) {
 	}
 }
 
-func TestBadChangeOfTheLogIsFoundAtOpen(t *testing.T) {
+func TestBadChangeOfTheLogIsRefusedOrFoundAtOpen(t *testing.T) {
 	for name, change := range map[string]func(*wal.Log) error{
 		"front":  func(l *wal.Log) error { return l.TruncateFront(2) },
 		"back":   func(l *wal.Log) error { return l.TruncateBack(1) },
@@ -136,8 +138,15 @@ func TestBadChangeOfTheLogIsFoundAtOpen(t *testing.T) {
 		},
 	} {
 		s, d := filled(t, update{Entries: entries(1, 1, 1)})
-		require.NoError(t, change(s.Log()))
+		require.ErrorIs(t, change(s.Log()), wal.ErrOwned, name)
 		require.NoError(t, s.Close())
+		o := wal.Options{FS: d.FS()}
+		require.ErrorIs(t, errOf(wal.Open(dir, &o)), wal.ErrOwned)
+
+		owner.Grant(&o, owner.Tool)
+		log := must(wal.Open(dir, &o))
+		require.NoError(t, change(log))
+		require.NoError(t, log.Close())
 		require.ErrorIs(t, errOf(etcdraft.Open(dir, on(d))), wal.ErrCorrupt, name)
 	}
 }

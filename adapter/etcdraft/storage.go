@@ -13,6 +13,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -117,7 +118,7 @@ func (o *Options) check() error {
 // [Storage.FirstIndex] has one exception.
 type Storage struct {
 	// Set by Open, then read-only.
-	log       *wal.Log // its own, or that of its set
+	log       *wal.Log // its own, or that of its set; only home changes it
 	home      home
 	groups    *Groups // nil: it has its own log
 	serial    uint32  // how many storages its Groups had opened before
@@ -178,6 +179,7 @@ func open(dir string, o Options) (s *Storage, err error) {
 	}
 	o.Log.KeepFree = max(0, cmp.Or(o.Log.KeepFree, cmp.Or(o.Log.SegmentSize, wal.DefaultSegmentSize)/64))
 	o.Log.VisibleMeta = visibleMeta
+	owner.Grant(&o.Log, owner.Etcdraft)
 	log, err := wal.Open(dir, &o.Log)
 	if errors.Is(err, wal.ErrOwned) {
 		return nil, fmt.Errorf("%w: for a set of groups, use OpenGroups: %w", ErrForeign, err)
@@ -186,10 +188,11 @@ func open(dir string, o Options) (s *Storage, err error) {
 		return nil, err
 	}
 	warnOfCopy(log, o.Log.Logger)
-	s = newStorage(log, ownLog{log}, dir, &o)
+	lent := owner.Lend(log, fmt.Errorf("etcdraft: %w: append with Save, and truncate with Compact", wal.ErrOwned))
+	s = newStorage(lent, ownLog{log}, dir, &o)
 	st, err := s.loadState()
 	if errors.Is(err, ErrForeign) && o.Adopt != nil {
-		st, err = s.adopt(o.Adopt)
+		st, err = s.adopt(log, o.Adopt)
 	}
 	if err == nil {
 		err = s.snapshots.keepOnly(st.snapshot)
@@ -292,7 +295,7 @@ func (s *Storage) loadState() (state, error) {
 }
 
 // Log returns the log, for its Stats, readers and holds. A checkpoint of the log lacks the snapshot
-// file: use [Storage.Checkpoint]. Do not append to the log, truncate it or close it.
+// file: use [Storage.Checkpoint]. Appends and truncations return [wal.ErrOwned]. Do not close the log.
 //
 // A storage of [Groups] returns the log that all groups share. Its LSNs are not indexes.
 func (s *Storage) Log() *wal.Log { return s.log }

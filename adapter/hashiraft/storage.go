@@ -1,6 +1,10 @@
 package hashiraft
 
-import "github.com/tidemark/tidemark/wal"
+import (
+	"fmt"
+	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/wal"
+)
 
 // storage has the records and the meta of a store. It is an [ownLog] or a [stream].
 type storage interface {
@@ -37,10 +41,15 @@ const keptBatch = 1 << 20
 // ownLog is a log that has one store and nothing else.
 type ownLog struct {
 	*wal.Log
+	lent  *wal.Log // for the users of the store
 	batch wal.Batch
 }
 
-func (l *ownLog) walLog() *wal.Log { return l.Log }
+func newOwnLog(log *wal.Log) *ownLog {
+	return &ownLog{Log: log, lent: owner.Lend(log, fmt.Errorf("hashiraft: %w: append with StoreLogs, and truncate with DeleteRange", wal.ErrOwned))}
+}
+
+func (l *ownLog) walLog() *wal.Log { return l.lent }
 func (l *ownLog) nextBatch() batch { return &l.batch }
 
 func (l *ownLog) appendBatch() error {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -142,6 +143,7 @@ func openLog(dir string, snapshots raft.SnapshotStore, o wal.Options) (*Store, e
 	}
 	o.MaxRecordSize, o.KeepReady = cmp.Or(o.MaxRecordSize, 1<<30), true
 	o.KeepFree = cmp.Or(o.KeepFree, roomForVotes)
+	owner.Grant(&o, owner.Hashiraft)
 	log, err := wal.Open(dir, &o)
 	if errors.Is(err, wal.ErrOwned) {
 		return nil, fmt.Errorf("%w: for a set, use streams.Open and OpenStream: %w", ErrForeign, err)
@@ -152,7 +154,7 @@ func openLog(dir string, snapshots raft.SnapshotStore, o wal.Options) (*Store, e
 		}
 		return nil, err
 	}
-	s := &Store{log: &ownLog{Log: log}, snapshots: snapshots, maxBatch: o.MaxRecordSize}
+	s := &Store{log: newOwnLog(log), snapshots: snapshots, maxBatch: o.MaxRecordSize}
 	s.show(s.stored())
 	return s, nil
 }
@@ -210,8 +212,8 @@ func (s *Store) resume() (err error) {
 	return err
 }
 
-// Log returns the log of the store, for metrics and checkpoints. Do not append to it, truncate it
-// or close it. After [OpenStream] it is the log of the whole set.
+// Log returns the log of the store, for metrics and checkpoints. Appends and truncations return
+// [wal.ErrOwned]. Do not close the log. After [OpenStream] it is the log of the whole set.
 func (s *Store) Log() *wal.Log { return s.log.walLog() }
 
 // Close makes the deletion of a suffix durable, if one is pending, and closes the log. Afterwards

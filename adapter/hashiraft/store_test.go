@@ -310,6 +310,16 @@ func TestBadOptionsAreNamed(t *testing.T) {
 	}
 }
 
+func TestOnlyTheStoreChangesItsLog(t *testing.T) {
+	opts := on(waltest.New(512))
+	s := must(Open("raft", nil, &opts))
+	require.ErrorIs(t, second(s.Log().Append(nil)), wal.ErrOwned)
+	require.ErrorIs(t, s.Log().Reset(9), wal.ErrOwned)
+	require.NoError(t, s.Close())
+	require.ErrorIs(t, second(wal.Open("raft", &opts.Log)), wal.ErrOwned)
+	require.NoError(t, must(Open("raft", nil, &opts)).Close())
+}
+
 func TestBadDirectoriesAreRefused(t *testing.T) {
 	for meta, want := range map[string]error{
 		"": ErrForeign, "etcdraft/1\n": ErrForeign, metaHead + "\x7f": ErrForeign, "hashiraft/2\n": wal.ErrVersion,
@@ -325,7 +335,7 @@ func TestBadDirectoriesAreRefused(t *testing.T) {
 		require.NoError(t, log.Close())
 		require.ErrorIs(t, second(Open("raft", nil, &opts)), want)
 		require.ErrorIs(t, second(Import(t.Context(), "raft", raft.NewInmemStore(), &ImportOptions{Log: opts.Log})), want)
-		log = must(wal.Open("raft", &opts.Log))
+		log = must(wal.Open("raft", &wal.Options{FS: opts.Log.FS, ReadOnly: true}))
 		require.Equal(t, meta+"theirs", string(log.Meta())+string(must(log.Read(1, nil))))
 		require.NoError(t, log.Close())
 	}

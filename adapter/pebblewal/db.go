@@ -3,11 +3,13 @@ package pebblewal
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -54,9 +56,11 @@ var (
 	_ pebble.Writer = (*DB)(nil)
 )
 
-// Log returns the log, for its Stats, Holds and Sync. Each record is the Repr of a batch. The
-// caller must not append to the log, truncate it, or close it.
-func (db *DB) Log() *wal.Log { return db.log }
+// Log returns the log, for its Stats, Holds and Sync. Each record is the Repr of a batch. Appends
+// and truncations return [wal.ErrOwned]. Do not close the log.
+func (db *DB) Log() *wal.Log { return owner.Lend(db.log, errOwned) }
+
+var errOwned = fmt.Errorf("pebblewal: %w: append with Apply, and truncate with Flush", wal.ErrOwned)
 
 // Applied returns the LSN of a batch that readers can see, with all earlier ones. It is at least
 // the LSN of every write that has succeeded. It is 0 in a new database.

@@ -22,8 +22,8 @@ type ID [16]byte
 // meta returns the meta of the log of that database.
 func (id ID) meta() []byte { return append([]byte(magic), id[:]...) }
 
-// owner returns the ID in the meta of the log. It is zero if the log has neither meta nor records.
-func owner(log *wal.Log) (ID, error) {
+// idOf returns the ID in the meta of the log. It is zero if the log has neither meta nor records.
+func idOf(log *wal.Log) (ID, error) {
 	meta := log.Meta()
 	first, last := log.Bounds()
 	id, ours := bytes.CutPrefix(meta, []byte(magic))

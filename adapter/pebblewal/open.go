@@ -215,7 +215,7 @@ func (db *DB) openLog(why purpose) error {
 	if err != nil {
 		return err
 	}
-	db.id, err = owner(db.log)
+	db.id, err = idOf(db.log)
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -57,6 +58,16 @@ func TestMissingDatabase(t *testing.T) {
 	require.Zero(t, d.Used())
 }
 
+func TestOnlyTheDatabaseChangesItsLog(t *testing.T) {
+	_, o := fresh()
+	db, err := pebblewal.Open("db", o)
+	require.NoError(t, err)
+	require.ErrorIs(t, errOf(db.Log().Append(nil)), wal.ErrOwned)
+	require.ErrorIs(t, db.Log().TruncateFront(1), wal.ErrOwned)
+	require.NoError(t, db.Close())
+	require.ErrorIs(t, errOf(wal.Open("db/log", &o.Log)), wal.ErrOwned)
+}
+
 func TestForeignLogKeepsItsRecords(t *testing.T) {
 	for meta, want := range map[string]error{
 		"":            pebblewal.ErrForeign,
@@ -74,9 +85,9 @@ func TestForeignLogKeepsItsRecords(t *testing.T) {
 		require.NoError(t, errOf(log.AppendBatch(&b)))
 		require.NoError(t, log.Close())
 
-		fails(t, errOf(pebblewal.Open("db", o)), want, `begins with "`+meta)
+		fails(t, errOf(pebblewal.Open("db", o)), want, strings.TrimSuffix(meta, "/1"))
 		fails(t, errOf(pebblewal.Open("db/log", o)), pebblewal.ErrForeign, "a file of a log")
-		log, err = wal.Open("db/log", &o.Log)
+		log, err = wal.Open("db/log", &wal.Options{FS: o.Log.FS, ReadOnly: true})
 		require.NoError(t, err)
 		require.NoError(t, errOf(log.Read(1, nil)))
 		require.NoError(t, log.Close())

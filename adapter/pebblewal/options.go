@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -82,6 +83,7 @@ func resolve(dir string, opts *Options) (Options, error) {
 	if o.Log.SegmentSize == 0 { // each flush then frees about one file, which the log reuses
 		o.Log.SegmentSize = int64(min(max(o.Pebble.MemTableSize, 1<<20), wal.DefaultSegmentSize))
 	}
+	owner.Grant(&o.Log, owner.Pebblewal)
 	if o.LogDir == "" {
 		o.LogDir = filepath.Join(dir, logName)
 	}

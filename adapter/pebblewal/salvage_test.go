@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/adapter/pebblewal"
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/testkit/codectest"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/wal"
@@ -114,7 +115,9 @@ func TestSalvageGivesUpNoBatch(t *testing.T) {
 func dropAll(t *testing.T) *waltest.Disk {
 	d, segment := written(t, 9, 0)
 	spoil(t, d, segment, 8, 9)
-	log, err := wal.Open("db/log", &wal.Options{FS: d.FS(), Recovery: wal.PointInTime, CoveredLSN: 9})
+	o := wal.Options{FS: d.FS(), Recovery: wal.PointInTime, CoveredLSN: 9}
+	owner.Grant(&o, owner.Tool)
+	log, err := wal.Open("db/log", &o)
 	require.NoError(t, err)
 	require.NoError(t, log.Close())
 	return d

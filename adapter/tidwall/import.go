@@ -106,6 +106,9 @@ func importFrom(ctx context.Context, on files.FS, from, to string, opts ImportOp
 		return Imported{}, err
 	}
 	log, err := o.open(to)
+	if errors.Is(err, tidemark.ErrOwned) {
+		return Imported{}, fmt.Errorf("%w: %w", fs.ErrExist, err)
+	}
 	if err != nil {
 		return Imported{}, err
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -64,11 +65,11 @@ func TestBadUseOfAnotherLogIsNamed(t *testing.T) {
 
 		_, err := Open("log", opts)
 		require.ErrorIs(t, err, want)
-		require.ErrorContains(t, err, `"`+meta+`"`)
+		require.ErrorContains(t, err, strings.TrimSuffix(meta, "/1"))
 		_, err = Import(t.Context(), old, "log", &ImportOptions{Log: opts.Log})
 		require.ErrorIs(t, err, fs.ErrExist)
 
-		other = must(tidemark.Open("log", &opts.Log))
+		other = must(tidemark.Open("log", &tidemark.Options{FS: opts.Log.FS, ReadOnly: true}))
 		require.Equal(t, meta+"kept", string(other.Meta())+string(must(other.Read(1, nil))))
 		require.NoError(t, other.Close())
 	}

@@ -48,7 +48,7 @@ func voter(t *testing.T) *memfs.Mem {
 
 // startNode opens the log as a raft adapter does.
 func startNode(fsys vfs.FS, dir string) error {
-	l, err := wal.Open(dir, &wal.Options{FS: fsys, RefuseRestored: true})
+	l, err := wal.Open(dir, asAdapter(wal.Options{FS: fsys, RefuseRestored: true}))
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func TestNoCrashOfARepairLetsANodeForgetItsVote(t *testing.T) {
 			state.Each(4, uint64(call), func(picks []int) bool {
 				image := state.Image(picks)
 				require.Error(t, startNode(image, dir), "the node has forgotten its vote after call %d:\n%s", call, state.Describe(picks))
-				if l, err := wal.Open(dir, &wal.Options{FS: image}); err == nil {
+				if l, err := wal.Open(dir, asAdapter(wal.Options{FS: image})); err == nil {
 					require.NoError(t, l.Close())
 					require.NoError(t, startNode(image, dir), "one consent is enough")
 				}
@@ -148,7 +148,7 @@ func TestImportMarksOnlyALogThatHasLostSomething(t *testing.T) {
 func TestLostNewestSegmentIsMissing(t *testing.T) {
 	inStillTime(t, func(t *testing.T) {
 		fsys := voter(t)
-		l := must(wal.Open(dir, &wal.Options{FS: fsys, SegmentSize: 8 << 10, KeepReady: true}))
+		l := must(wal.Open(dir, asAdapter(wal.Options{FS: fsys, SegmentSize: 8 << 10, KeepReady: true})))
 		appendAll(t, l, "seven")
 		require.NoError(t, l.Close())
 		require.Contains(t, must(fsys.List(dir)), segment.Name(4))
@@ -171,7 +171,7 @@ func TestImportKeepsWhatMarksACopyOfANode(t *testing.T) {
 
 		answers(t, fsys, save+" backup saved", exitSound, "")
 		answers(t, fsys, "import saved copy", exitSound, "")
-		l := must(wal.Open("copy", &wal.Options{FS: fsys, RefuseRestored: true}))
+		l := must(wal.Open("copy", asAdapter(wal.Options{FS: fsys, RefuseRestored: true})))
 		require.True(t, l.Recovery().Copy, save)
 		require.NoError(t, l.Close())
 	}

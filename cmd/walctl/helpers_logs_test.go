@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
@@ -17,9 +18,17 @@ import (
 
 const dir = "log"
 
+const adapters = owner.Etcdraft | owner.Hashiraft | owner.Pebblewal | owner.Otel
+
+// asAdapter returns o with the grants of all adapters.
+func asAdapter(o wal.Options) *wal.Options {
+	owner.Grant(&o, adapters)
+	return &o
+}
+
 // open opens the log in dir with small segments.
 func open(t *testing.T, fsys vfs.FS) *wal.Log {
-	l, err := wal.Open(dir, &wal.Options{FS: fsys, SegmentSize: 8 << 10})
+	l, err := wal.Open(dir, asAdapter(wal.Options{FS: fsys, SegmentSize: 8 << 10}))
 	require.NoError(t, err)
 	return l
 }

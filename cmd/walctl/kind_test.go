@@ -61,11 +61,10 @@ func TestOnlyALogOfAnyBytesTakesChangesFromWalctl(t *testing.T) {
 	}
 }
 
-// An adapter has no grant. Its releases may be built with this core, and must still open their logs.
 func TestOpenWantsTheGrantOfTheRow(t *testing.T) {
 	for _, k := range kind.All() {
 		l, err := wal.Open(dir, &wal.Options{FS: logOfKind(t, k, nil)})
-		if k.Grant != 0 {
+		if k.ID != "plain" && k.ID != "tidwall" {
 			require.ErrorIs(t, err, wal.ErrOwned, k.ID)
 			require.ErrorContains(t, err, k.HowToOpen)
 			continue
@@ -80,7 +79,7 @@ func TestEncryptedLogOfAnAdapterIsKnownWithoutKeys(t *testing.T) {
 	key := wal.Key{1}
 	codec := must(wal.NewCodec(wal.CodecOptions{Keys: func() ([]wal.Key, error) { return []wal.Key{key}, nil }}))
 	for _, k := range kind.All() {
-		if k.Grant == 0 && k.NoTruncate != "" {
+		if k.Grant&adapters != 0 {
 			r := walctl(logOfKind(t, k, codec), "", "truncate", "-before", "3", dir)
 			require.Contains(t, r.errors, "log has "+k.Name+": ")
 		}

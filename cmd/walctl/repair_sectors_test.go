@@ -92,7 +92,7 @@ const (
 func longLog(t *testing.T, meta string) (closed, killed *memfs.Mem) {
 	closed = memfs.NewMem()
 	inStillTime(t, func(t *testing.T) {
-		o := &wal.Options{FS: closed, SegmentSize: 32 << 10, KeepReady: true}
+		o := asAdapter(wal.Options{FS: closed, SegmentSize: 32 << 10, KeepReady: true})
 		l := must(wal.Open(dir, o))
 		setMeta(t, l, meta)
 		var last wal.Batch

@@ -14,9 +14,9 @@ import (
 )
 
 // Adapters show that the public API is enough for an engine. The go command would let them import
-// internal packages too.
+// all internal packages. They need only internal/owner, which keeps other writers out of their logs.
 const (
-	adaptersImport     = "wal wal/archive wal/files wal/queue wal/streams recovery adapter/compress"
+	adaptersImport     = "wal wal/archive wal/files wal/queue wal/streams recovery adapter/compress internal/owner"
 	adapterTestsImport = adaptersImport + " fuzz/combined fuzz/oracle wal/waltest internal/testkit/badpage internal/testkit/codectest internal/testkit/scale internal/testkit/child internal/testkit/need internal/testkit/sample internal/testkit/storetest"
 )
 

@@ -38,6 +38,4 @@ func Lend[T any, L interface {
 
 // Attend promises a writable wal.Log that the caller soon asks for the sync of each asynchronous append. The log then
 // leaves the write to that sync, which saves a timer and two goroutines. If the caller does not ask, the log writes late.
-//
-// Released servers call Attend, so its path and signature stay.
 func Attend(log Log) { InnerOf(log).Attend() }

@@ -1,5 +1,5 @@
-// Package owner is what the packages of this module can do with a wal.Log, and users cannot. The owner of a log is the
-// package that writes it: streams, journal, machine or queue. There are two mechanisms:
+// Package owner is what the packages of this repository can do with a wal.Log, and users cannot. The owner of a log is the
+// package that writes it: streams, journal, machine, queue or an adapter. There are two mechanisms:
 //
 //   - A grant lets the owner open its log. wal.Open refuses that to all others, since one foreign record ruins such a log.
 //   - A [Handle] leads from an open log to its inner.Log, and says whether the caller may write.
@@ -8,7 +8,7 @@
 package owner
 
 // Kinds is a set of the kinds of log that have an owner.
-type Kinds uint8
+type Kinds uint16
 
 // The kinds.
 const (
@@ -16,6 +16,10 @@ const (
 	Journals
 	Machines
 	Queues
+	Etcdraft
+	Hashiraft
+	Pebblewal
+	Otel
 
 	// Tool is the grant of walctl. It admits to every kind, since walctl asks package kind what it may do.
 	Tool

@@ -28,7 +28,7 @@ type Kind struct {
 	hasFile func(name string) bool // recognizes a file that no other kind has; may be nil
 
 	// Who may write.
-	Grant      owner.Kinds // wal.Open wants it from a writer. An adapter has none, since its releases cannot show one
+	Grant      owner.Kinds // wal.Open wants it from a writer; 0: any program may write
 	HowToOpen  string      // for a writer without the grant
 	NoAppend   string      // what to do instead of "walctl append"; "": that does no harm
 	NoTruncate string      // the same for "walctl truncate"

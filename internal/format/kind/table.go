@@ -171,6 +171,8 @@ var etcdraft = &Kind{
 	prefix:  "etcdraft/",
 	hasFile: raftfile.IsName,
 
+	Grant:      owner.Etcdraft,
+	HowToOpen:  "open it with etcdraft.Open",
 	NoAppend:   raftNoAppend,
 	NoTruncate: raftNoTruncate,
 
@@ -188,6 +190,8 @@ var hashiraft = &Kind{
 	Name:   "a raft node of hashiraft",
 	prefix: "hashiraft/",
 
+	Grant:      owner.Hashiraft,
+	HowToOpen:  "open it with hashiraft.Open",
 	NoAppend:   raftNoAppend,
 	NoTruncate: raftNoTruncate,
 
@@ -205,6 +209,8 @@ var pebblewal = &Kind{
 	Name:   "the batches of a Pebble database",
 	prefix: "pebblewal/",
 
+	Grant:      owner.Pebblewal,
+	HowToOpen:  "pass the directory of the database to pebblewal.Open",
 	NoAppend:   "a line is no batch, and the database would no longer open",
 	NoTruncate: "Pebble may need any batch. DB.Flush frees the space",
 
@@ -241,6 +247,8 @@ var otel = &Kind{
 	Name:   "a collector's storage",
 	prefix: "otel/",
 
+	Grant:      owner.Otel,
+	HowToOpen:  "leave it to the collector",
 	NoAppend:   "a foreign record can hide its items",
 	NoTruncate: "that would drop items that the collector has not sent. It frees space itself",
 

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/adapter/otel/internal/store"
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -90,7 +91,9 @@ func checkDamage(t *testing.T, d *waltest.Disk, unsent []int) {
 }
 
 func readableItems(t *testing.T, d *waltest.Disk) (ids []int, endUnknown bool) {
-	log, err := wal.Open("store", &wal.Options{FS: d.FS(), PassDamage: true})
+	o := wal.Options{FS: d.FS(), PassDamage: true}
+	owner.Grant(&o, owner.Otel)
+	log, err := wal.Open("store", &o)
 	require.NoError(t, err)
 	defer log.Close()
 	for lsn := log.FirstLSN(); lsn <= log.LastLSN(); lsn++ {
@@ -138,7 +141,12 @@ func TestDamageAtTheFrontOfAFullDiskIsCounted(t *testing.T) {
 
 func TestRecordOfAnotherProgramCostsNoItem(t *testing.T) {
 	d := backlog(t, 5)
-	log, err := wal.Open("store", &wal.Options{FS: d.FS()})
+	o := wal.Options{FS: d.FS()}
+	_, err := wal.Open("store", &o)
+	require.ErrorIs(t, err, wal.ErrOwned)
+
+	owner.Grant(&o, owner.Tool)
+	log, err := wal.Open("store", &o)
 	require.NoError(t, err)
 	_, err = log.Append([]byte("hello"))
 	require.NoError(t, err)

@@ -3,10 +3,12 @@ package store
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -78,6 +80,9 @@ func Open(dir string, opts Options) (*Store, error) {
 	opts.Counters = cmp.Or(opts.Counters, new(Counters))
 
 	log, err := wal.Open(dir, opts.forLog())
+	if errors.Is(err, wal.ErrOwned) {
+		return nil, fmt.Errorf("%w: %w", ErrForeign, err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -94,10 +99,12 @@ func Open(dir string, opts Options) (*Store, error) {
 }
 
 func (o Options) forLog() *wal.Options {
-	return &wal.Options{
+	log := &wal.Options{
 		FS: o.FS, Codec: o.Codec, Logger: o.Logger, FilePerm: 0o600, PassDamage: true,
 		SegmentSize: o.SegmentSize, MaxRecordSize: 1 << 30, KeepFree: o.SegmentSize / 8, IndexMemory: 1 << 20,
 	}
+	owner.Grant(log, owner.Otel)
+	return log
 }
 
 // Sync makes all changes durable, and frees space. It also opens the log again if that has failed.

@@ -37,6 +37,9 @@ func InOwnWords(err error) error {
 		return plainError{err, problem + "; run tidemark verify"}
 	case errors.Is(err, wal.ErrRestored):
 		return plainError{err, "walctl has given up records of it, so the member may have lost votes and entries"}
+	case errors.Is(err, wal.ErrOwned):
+		return plainError{err, "its write-ahead log belongs to a member of a cluster, or to another program: " +
+			"if it was moved or mounted by mistake, put the right directory in its place; otherwise run tidemark verify"}
 	}
 	return err
 }
@@ -49,7 +52,8 @@ func ReasonOf(err error) reason.Reason {
 		return reason.Failed
 	case errors.Is(err, wal.ErrNoSpace), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return reason.NoSpace
-	case errors.Is(err, wal.ErrCorrupt), errors.Is(err, wal.ErrNeedsJournal), errors.Is(err, wal.ErrRestored), errors.Is(err, entry.ErrMalformed):
+	case errors.Is(err, wal.ErrCorrupt), errors.Is(err, wal.ErrNeedsJournal), errors.Is(err, wal.ErrRestored), errors.Is(err, wal.ErrOwned),
+		errors.Is(err, entry.ErrMalformed):
 		return reason.Corrupt
 	case errors.Is(err, wal.ErrVersion), errors.Is(err, entry.ErrVersion):
 		return reason.Unsupported
