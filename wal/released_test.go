@@ -18,6 +18,7 @@ import (
 // a batch after record 62, and another was part of a batch. A killed writer got SIGKILL right after
 // its last append. No writer has opened the checkpoint.
 // In "ready", Close has left a segment. In "proved", the writer has died again right after its recovery.
+// The logs of 1a442383 that begin at 71 were truncated at the front, and their FRONT has both hints.
 var releasedLogs = []struct {
 	name        string
 	first, last wal.LSN
@@ -33,6 +34,31 @@ var releasedLogs = []struct {
 	{"2797597-checkpoint", 45, 125, "3f9dacd5e6fb4d411a40abd1b61636f0f44caa1eb43df6a5fc55dc1dbafb2bc5"},
 	{"60e7cdce-proved", 1, 125, "47e8e2fe6ffd23b981b598f17049f18abfd823fc7bf7351f5e254d60f45cb239"},
 	{"60e7cdce-ready", 1, 125, "5f817da79bfaaf07c972b0d2d75881465617bc53aa82e3c50bcc7966af5a737a"},
+	{"1a442383-closed", 71, 125, "2c432ef9de82ed53f202ebccbc2eca88754ea8818305c0017af95c91add3c749"},
+	{"1a442383-killed", 71, 125, "eed25e3914abcdc7c50074fe1127adc6012a148fa872e79b6d75bb21708df96c"},
+	{"1a442383-backup", 71, 125, "2fc16fc6f4ba3f2e71afea54bd87bdf4659f1166046ed38e85b1a80bbac4d5df"},
+	{"1a442383-accepted", 1, 125, releasedLosses["1a442383-accepted"]},
+	{"1a442383-giving-up", 1, 125, releasedLosses["1a442383-giving-up"]},
+}
+
+// releasedLosses have the marks of a loss. In "accepted", walctl repair has given up two records, and has left the file
+// .restored and an ended FRONT. In "giving-up", walctl drop has given up a lost journal, and has left the file .giving-up.
+var releasedLosses = map[string]string{
+	"1a442383-accepted":  "74553bbe584e4ba9de4fd1e7b28cb4034e33b5257d4d81960883e486685667b2",
+	"1a442383-giving-up": "48038caece19d04b101480c9a6020625bd118da805107fecf33b37ba7cbf9b17",
+}
+
+func TestReleasedMarksOfALossCountUntilAProgramAcceptsThem(t *testing.T) {
+	for name, checksum := range releasedLosses {
+		dir := sample.Unpack(t, name, checksum)
+		_, err := wal.Open(dir, &wal.Options{RefuseRestored: true})
+		require.ErrorIs(t, err, wal.ErrRestored, name)
+		for _, o := range []wal.Options{{}, {RefuseRestored: true}} {
+			l, err := wal.Open(dir, &o)
+			require.NoError(t, err, name)
+			require.NoError(t, l.Close())
+		}
+	}
 }
 
 func releasedRecord(lsn wal.LSN) string {

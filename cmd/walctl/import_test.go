@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
 )
 
 // batches returns a log that begins at LSN 3 and has two batches with metas.
@@ -218,6 +219,27 @@ func TestStoredExportsAreImported(t *testing.T) {
 			if strings.HasPrefix(sample, "snapshot") {
 				require.Equal(t, snapshot, read(t, fsys, filepath.Join("copy", name)))
 			}
+		})
+	}
+}
+
+// The samples are exports of a set that has accepted a loss. They end with an empty gap.
+func TestStoredExportsKeepTheMarkOfALoss(t *testing.T) {
+	for _, sample := range []string{"1a442383-restored.wal", "1a442383-restored.json"} {
+		inStillTime(t, func(t *testing.T) {
+			fsys := memfs.NewMem()
+			write(t, fsys, "in", must(os.ReadFile(filepath.Join("testdata", "released", sample))))
+			succeeds(t, fsys, "import", "in", "copy")
+			_, err := streams.Open("copy", &streams.Options{Log: wal.Options{FS: fsys, RefuseRestored: true}})
+			require.ErrorIs(t, err, wal.ErrRestored, sample)
+
+			set := must(streams.Open("copy", &streams.Options{Log: wal.Options{FS: fsys}}))
+			defer set.Close()
+			require.Len(t, set.Nameless(), 2, sample)
+			require.Equal(t, "busy 2", string(must(set.Nameless()[0].Read(2, nil))), sample)
+			whole := must(set.Stream("whole"))
+			require.Equal(t, "whole 1", string(must(whole.Read(1, nil))), sample)
+			require.EqualValues(t, 2, must(whole.Append([]byte("new"))), sample)
 		})
 	}
 }

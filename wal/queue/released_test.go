@@ -54,3 +54,23 @@ func continueQueue(t *testing.T, dir string, codec *wal.Codec) {
 	require.Equal(t, span(3, 7), r.take("b"))
 	require.NoError(t, r.Close())
 }
+
+// The queue "lost-end" has lost its newest file from item 4 on. It has put an empty record in the place of item 5, and has
+// then got item 6. In "unread", a bad sector has hidden the items 8 to 11, so they are pending without an attempt.
+func TestReleasedQueuesGoOnAfterALoss(t *testing.T) {
+	dir := sample.Unpack(t, "1a442383-losses", "db7f1d51b0aee4a07852400b8d9087343e03edf3676e23f9d880e0f194f250ee")
+	for name, want := range map[string][]queue.ID{"lost-end": {1, 2, 3, 11}, "unread": {8, 9, 10, 11}} { // as in the data
+		q, err := queue.Open(filepath.Join(dir, name), nil)
+		require.NoError(t, err)
+		r := &rig{Queue: q, t: t}
+		for _, number := range want {
+			item := r.next("a")
+			require.Equal(t, dataOf(number, 1000), item.Data, name)
+			require.Equal(t, 1, item.Attempts, name)
+		}
+		id, err := q.Put(t.Context(), []byte("new"))
+		require.NoError(t, err)
+		require.Equal(t, id, r.next("a").ID, name)
+		require.NoError(t, q.Close())
+	}
+}

@@ -100,3 +100,31 @@ func TestAStoredRootNamesAGivenUpRecord(t *testing.T) {
 	_, err = set.Log().Checkpoint("copy")
 	require.ErrorContains(t, err, "given up")
 }
+
+// The sample has lost its first changes, and walctl repair has accepted that. The stream with the number 2 has lost its name
+// and its first record. The one with the number 4 stands for a stream that is gone.
+func TestAReleasedSetKeepsItsNamelessStreams(t *testing.T) {
+	dir := sample.Unpack(t, "1a442383-nameless", "78f6b3cc19e9797485e2db26ee8cb5ce7441d378ec0e6424e5e170aac19c1b07")
+	_, err := streams.Open(dir, &streams.Options{Log: wal.Options{RefuseRestored: true}})
+	require.ErrorIs(t, err, wal.ErrRestored)
+
+	want := map[string]string{"lost+found/2": "2:busy 2;", "lost+found/4": "", "whole": "1:whole 1;"}
+	for range 2 { // the second round finds the appends of the first
+		set, err := streams.Open(dir, nil)
+		require.NoError(t, err)
+		require.Len(t, set.Streams(), len(want))
+		require.Equal(t, set.Streams()[:2], set.Nameless())
+		for _, st := range set.Streams() {
+			got := ""
+			for r, err := range st.Records(st.FirstLSN()) {
+				require.NoError(t, err)
+				got += fmt.Sprintf("%d:%s;", r.LSN, r.Data)
+			}
+			require.Equal(t, want[st.Name()], got, st.Name())
+			lsn, err := st.Append([]byte("new"))
+			require.NoError(t, err)
+			want[st.Name()] += fmt.Sprintf("%d:new;", lsn)
+		}
+		require.NoError(t, set.Close())
+	}
+}
