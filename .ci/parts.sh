@@ -50,7 +50,7 @@ part service 'the server at scale ci, with Chromium, real write errors and the o
 part committed '5,000 histories of transactions, backups, restores and forced promotions' committed_records service/cmd/tidemark "$below_service service"
 part simulation 'the cluster with 1,000 seeds, and 3,000 with transactions' simulations service/cluster "$below_service service"
 part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"
-part rig 'each row of the fault rig, at a tenth of its size' 'rig 0.1 227d60c6' service/faults "$below_service service"
+part rig 'each row of the fault rig, at a tenth of its size' 'rig 0.1 1a442383' service/faults "$below_service service"
 part deploy 'the unit, the chart and the Compose file as processes, and updates on the API server of Kubernetes' deployments service/deploy "$below_service service"
 part guest 'the packages under systemd, and the Compose file under Docker, in an emulated Debian' 'in_guest unit compose' "$deployment"
 part tagging 'a release in a scratch clone, with its packages' 'bash .ci/try-release' '.ci .goreleaser.yaml *go.mod *go.sum *go.work'
@@ -59,7 +59,7 @@ part race-adapters 'the race detector for the adapters' race_adapters adapter "$
 part race-service 'the race detector for the server' 'race service' service "$below_service"
 part fuzz-log 'each fuzz target of the core and the adapters, for 10 s' fuzz_log "$root adapter"
 part fuzz-service 'each fuzz target of the server, for 10 s' 'fuzz_modules service' 'service fuzz/run-targets.sh fuzz/own.sh' "$below_service"
-part promises "the promises, with the crash tests of each release's example" 'go test -C internal/compat ./... -run TestCore -timeout 30m' internal/compat "$log"
+part promises "the promises, with the crash tests of the last release's example" 'go test -C internal/compat ./... -run TestCore -timeout 30m' internal/compat "$log"
 part install 'each line of docs/install.md, from a git URL and from a proxy' 'bash .ci/install' '.ci/install .ci/pin README.md docs/install.md' "$everything"
 
 # No other part runs beside these.
@@ -116,7 +116,7 @@ long_part transactions '50,000 seeds of the cluster with transactions' \
 long_part server-advice "the server's advice, after each damage to each file" \
 	"go test -C service ./cmd/tidemark $long_test -run AnOperatorWhoObeys" service "$below_service cmd"
 long_part conformance "over 100,000 requests, compared with Apache Kafka's answers" long_conformance 'service/internal/apache service/internal/kafka' "$below_service service"
-long_part full-rig 'each row of the fault rig, at its full size' 'rig 1 2797597 c99afd1c 227d60c6' service/faults "$below_service service"
+long_part full-rig 'each row of the fault rig, at its full size' 'rig 1 2797597 c99afd1c 227d60c6 1a442383' service/faults "$below_service service"
 
 mutants() {
 	need_chromium

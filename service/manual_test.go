@@ -39,7 +39,7 @@ func TestTranscripts(t *testing.T) {
 			require.NotRegexp(t, computedPort, step.Command, "the test can replace only a port that is written out")
 			step.Command = addresses.toReserved(fromCheckout(step.Command))
 			step.Output = masked(step.Output)
-			require.NoError(t, shell.Run(step))
+			shell.Follow(step)
 		}
 	})
 }

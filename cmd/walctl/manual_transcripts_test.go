@@ -5,8 +5,6 @@ package main
 import (
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
 	"github.com/tidemark/tidemark/internal/testkit/manual"
 	"github.com/tidemark/tidemark/internal/testkit/need"
 )
@@ -18,7 +16,7 @@ func TestTranscripts(t *testing.T) {
 	manual.EachTranscript(t, manual.WalctlDirs, func(t *testing.T, steps []manual.Step) {
 		shell := manual.Start(t, bin)
 		for _, step := range steps {
-			require.NoError(t, shell.Run(step))
+			shell.Follow(step)
 		}
 	})
 }

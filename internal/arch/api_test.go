@@ -19,8 +19,8 @@ import (
 
 var update = flag.Bool("update", false, "write the API to testdata/api.txt")
 
-// promised is the API that releases keep. A package without names promises all of its exported
-// ones.
+// promised is the public API. Its file makes each change visible in a review. A package without names has all of its
+// exported ones there.
 var promised = []struct {
 	pkg   string
 	names []string

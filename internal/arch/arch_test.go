@@ -152,16 +152,6 @@ var diagram = []row{
 	{"internal/testkit/testheap", ""}, // for tests
 	{"internal/testkit/testreport", ""},
 	{"internal/arch", ""},
-
-	// These are empty. Released modules import their paths.
-	{"internal/child", ""},
-	{"internal/codectest", ""},
-	{"internal/manual", ""},
-	{"internal/need", ""},
-	{"internal/sample", ""},
-	{"internal/scale", ""},
-	{"internal/storetest", ""},
-	{"internal/testheap", ""},
 }
 
 // restricted lists imports from outside this module, each with the packages that may use it. A row

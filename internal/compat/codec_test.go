@@ -51,3 +51,9 @@ func TestCoreReleasesRefuseALogWithACodec(t *testing.T) {
 		require.Equal(t, before, contents(), release.name)
 	}
 }
+
+func help(t *testing.T, program string, command ...string) string {
+	stdout, stderr, exit := try(t, scratch, program, append(command, "--help")...)
+	require.Zero(t, exit, "%s %s --help: %s", program, command, stderr)
+	return stdout + stderr
+}

@@ -20,32 +20,23 @@ func TestService(t *testing.T)  { runLane(t) }
 // lanes has the guards of each test, by the name of the subtest.
 var lanes = map[string]map[string]guard{
 	"TestCore": {
-		"api":      sameAPI("."),
-		"commands": sameOffer(".", commands),
-		"script":   sameBehaviour("."),
-		"examples": examplesPass,
+		"examples": examplesPass("."),
+		"manual":   transcriptsPass("cmd/walctl"),
 	},
 	"TestAdapters": {
-		"api":      sameAPI("adapter"),
-		"imports":  importsExist("adapter"),
-		"commands": sameOffer("adapter", commands),
-		"script":   sameBehaviour("adapter"),
+		"examples": examplesPass("adapter"),
 		"metrics":  sameOffer("adapter", collectorMetrics),
 	},
 	"TestService": {
-		"api":      sameAPI("service"),
-		"imports":  importsExist("service"),
-		"commands": sameOffer("service", commands),
-		"config":   sameOffer("service", configKeys),
-		"script":   sameBehaviour("service"),
-		"routes":   sameOffer("service", routes),
+		"examples": examplesPass("service"),
+		"manual":   transcriptsPass("service"),
 		"metrics":  sameOffer("service", serverMetrics),
 		"proto":    sameOffer("service", descriptors),
 		"kafka":    sameOffer("service", kafkaVersions),
 	},
 }
 
-// guard returns the ways in which the work tree breaks the programs of a release. Each has the form
+// guard returns the ways in which the work tree breaks the programs of a release. Each is one line of the form
 // "subject: change".
 type guard func(t *testing.T, release tree) []string
 
@@ -54,47 +45,39 @@ func runLane(t *testing.T) {
 	// each run changes.
 	t.Chdir(os.TempDir())
 
-	released, guards := releases(t), lanes[t.Name()]
+	all, guards := releases(t), lanes[t.Name()]
+	release := all[len(all)-1]
 	for _, name := range slices.Sorted(maps.Keys(guards)) {
 		t.Run(name, func(t *testing.T) {
-			tolerated := exceptions(t)
-			for _, release := range released {
-				for _, message := range guards[name](t, release) {
-					e := exception{release.name, t.Name(), message}
-					if !tolerated[e] {
-						t.Errorf("programs of %s may break: %s", release.name, message)
-					}
-					delete(tolerated, e)
+			tolerated := exceptions(t, release.name)
+			var found []string
+			for _, change := range guards[name](t, release) {
+				line := t.Name() + " " + change
+				found = append(found, line)
+				if tolerated[line] == "" {
+					t.Errorf("programs of %s may break. If users gain by that, add this line to exceptions.txt:\n\t%s", release.name, line)
 				}
 			}
-			for e := range tolerated {
-				if e.test == t.Name() {
-					t.Errorf("exceptions.txt has a change that does not occur: %s %s", e.release, e.message)
+			for line := range tolerated {
+				if strings.HasPrefix(line, t.Name()+" ") && !slices.Contains(found, line) {
+					t.Errorf("exceptions.txt has a change that does not occur: %s", line)
 				}
 			}
 		})
 	}
 }
 
-// offer is what a part of a tree offers to programs. A key is a subject such as "walctl dump -from".
+// offer is what a part of a tree offers to programs. A key is a subject such as "Kafka API 3 version 9".
 // Its value is a property that must not change, or is empty.
 type offer map[string]string
 
-// sameOffer returns a guard that compares the offers of a part: ".", "adapter" or "service". A
-// release without that part has promised nothing.
+// sameOffer returns a guard that compares the offers of a part: "adapter" or "service".
 func sameOffer(part string, extract func(*testing.T, tree) offer) guard {
-	var now offer
 	return func(t *testing.T, release tree) []string {
-		if !release.has(part) {
-			return nil
-		}
 		was := extract(t, release.part(part))
 		require.NotEmpty(t, was, "the guard finds nothing in %s", release.name)
 		t.Logf("%s offers %d things", release.name, len(was))
-		if now == nil {
-			now = extract(t, work.part(part))
-		}
-		return was.changesTo(now)
+		return was.changesTo(extract(t, work.part(part)))
 	}
 }
 
@@ -110,32 +93,37 @@ func (o offer) changesTo(now offer) (changes []string) {
 	return changes
 }
 
-// exception is a line of exceptions.txt.
-type exception struct{ release, test, message string }
-
-func exceptions(t *testing.T) map[exception]bool {
-	all := map[exception]bool{}
+// exceptions returns the changes that exceptions.txt tolerates for a release, each with the words of its upgrade step.
+func exceptions(t *testing.T, release string) map[string]string {
+	all := map[string]string{}
+	var of, step string
 	for _, line := range lines(t, "exceptions.txt") {
-		fields := strings.SplitN(line, " ", 3)
-		require.Len(t, fields, 3, "a line of exceptions.txt")
-		all[exception{fields[0], fields[1], fields[2]}] = true
+		change := strings.TrimLeft(line, " \t")
+		if change == line {
+			of, step, _ = strings.Cut(line, " ")
+			continue
+		}
+		require.NotEmpty(t, step, "exceptions.txt has no upgrade step for %s", change)
+		if of == release {
+			all[change] = step
+		}
 	}
 	return all
 }
 
 func TestCoreDocumentsEachException(t *testing.T) {
-	changelog := read(t, work.path("CHANGELOG.md"))
-	for e := range exceptions(t) {
-		lane, name, _ := strings.Cut(e.test, "/")
-		assert.NotNil(t, lanes[lane][name], "exceptions.txt names the test %s, which does not exist", e.test)
-		subject, _, _ := strings.Cut(e.message, ": ")
-		newer, _, found := strings.Cut(changelog, "\n## "+e.release+" ")
-		assert.True(t, found, "CHANGELOG.md has no section for %s", e.release)
-		assert.True(t, strings.Contains(newer, "`"+subject+"`"), "CHANGELOG.md does not name `%s` above %s", subject, e.release)
+	names := lines(t, "releases.txt")
+	release := names[len(names)-1]
+	newer, _, found := strings.Cut(read(t, work.path("CHANGELOG.md")), "\n## "+release+" ")
+	for change, step := range exceptions(t, release) {
+		test, _, _ := strings.Cut(change, " ")
+		lane, name, _ := strings.Cut(test, "/")
+		assert.NotNil(t, lanes[lane][name], "exceptions.txt names the test %s, which does not exist", test)
+		assert.True(t, found && strings.Contains(newer, step), "CHANGELOG.md lacks the words %q above the section of %s", step, release)
 	}
 }
 
 // lines returns the lines of a file of this package, except for comments and empty lines.
 func lines(t *testing.T, name string) []string {
-	return regexp.MustCompile(`(?m)^[^#\s][^\r\n]*`).FindAllString(read(t, work.path("internal/compat", name)), -1)
+	return regexp.MustCompile(`(?m)^[ \t]*[^#\s][^\r\n]*`).FindAllString(read(t, work.path("internal/compat", name)), -1)
 }

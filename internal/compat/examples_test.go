@@ -1,6 +1,12 @@
 package compat
 
+//lint:file-ignore SA1019 The parser resolves names well enough to find the files of helpers.
+
 import (
+	"encoding/json"
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"path"
 	"regexp"
 	"slices"
@@ -12,41 +18,114 @@ import (
 	"github.com/tidemark/tidemark/internal/testkit/need"
 )
 
-// quickTests matches the Example functions, and some tests of examples/kv that use no clock.
-const quickTests = `^(Example|TestCommandsPrint|TestReplayGivesTheSameMap|TestSnapshotDropsTheLogItCovers|TestRestoreBringsBackTheStore)`
+// quickTests matches the Example functions, and those tests beside them and of the example programs that use no clock.
+const quickTests = `^(Example|TestWayBack|TestTrialOnACheckpoint|TestCommandsPrint|TestReplayGivesTheSameMap|TestSnapshotDropsTheLogItCovers|TestRestoreBringsBackTheStore)`
 
-// examplesPass runs the Example functions of a release's core, the tests of its examples/kv, and
-// testdata/direct. They run in a module outside the checkout, which requires the work tree.
-func examplesPass(t *testing.T, release tree) []string {
-	user := tree{work.name, t.TempDir()}
+// These match the files of example programs, and those with Example functions or other blocks of the manual.
+const (
+	programFile = `(^|/)examples/.*\.go$`
+	exampleFile = `(^|/)example[^/]*_test\.go$`
+)
 
-	// examples/kv and its tests import internal packages, which another module may only have as a copy.
-	ownHelpers := strings.NewReplacer(`"`+rootModule+"/internal/", `"user/internal/`, `"`+rootModule+"/examples/", `"user/examples/`)
-	for _, name := range release.files(t, `^(examples/kv/|internal/|go\.(mod|sum)$)`) {
-		write(t, user.path(name), ownHelpers.Replace(read(t, release.path(name))))
+// examplesPass returns a guard that runs the examples of a part: ".", "adapter" or "service".
+func examplesPass(part string) guard {
+	return func(t *testing.T, release tree) (broken []string) {
+		overlay := "-overlay=" + overlayExamples(t, release)
+		for _, dir := range release.part(part).modules(t) {
+			module := path.Join(part, dir)
+			if packages := examplePackages(t, release.part(module)); len(packages) > 0 {
+				broken = append(broken, failures(t, work.part(module), append(packages, overlay, "-run", quickTests))...)
+			}
+		}
+		if part == "." {
+			t.Run("all of kv", func(t *testing.T) {
+				need.Night(t, "the tests of a release's examples/kv kill processes at real times")
+				broken = append(broken, failures(t, work, []string{"./examples/kv/...", overlay})...)
+			})
+		}
+		return broken
 	}
+}
 
-	var examples []string
-	external := regexp.MustCompile(`(?ms)^package \w+_test$.*^func Example`)
-	for _, public := range publicPackages(t, release, "./...") {
-		dir := "." + strings.TrimPrefix(public, rootModule)
-		for _, name := range release.part(dir).files(t, `^[^/]*_test\.go$`) {
-			if text := read(t, release.path(dir, name)); external.MatchString(text) {
-				write(t, user.path(dir, name), text)
-				examples = append(examples, "./"+path.Clean(dir))
+// examplePackages returns the packages with examples in a module, except for those of nested modules.
+func examplePackages(t *testing.T, module tree) (packages []string) {
+	nested := module.files(t, `/go\.mod$`)
+	for _, name := range module.files(t, programFile+"|"+exampleFile) {
+		isNested := slices.ContainsFunc(nested, func(mod string) bool { return strings.HasPrefix(name, path.Dir(mod)+"/") })
+		if !isNested {
+			packages = append(packages, "./"+path.Dir(name))
+		}
+	}
+	slices.Sort(packages)
+	return slices.Compact(packages)
+}
+
+// withHelpers adds the files of tests that declare what the given ones use.
+func withHelpers(t *testing.T, release tree, names []string) []string {
+	parsed := map[string]*ast.File{}
+	parse := func(name string) *ast.File {
+		if parsed[name] == nil {
+			file, err := parser.ParseFile(token.NewFileSet(), release.path(name), nil, 0)
+			require.NoError(t, err)
+			parsed[name] = file
+		}
+		return parsed[name]
+	}
+	for i := 0; i < len(names); i++ { // names grows
+		user, dir := parse(names[i]), path.Dir(names[i])
+		for _, base := range release.part(dir).files(t, `^[^/]*_test\.go$`) {
+			name := path.Join(dir, base)
+			helper := parse(name)
+			declares := func(id *ast.Ident) bool { return helper.Scope.Lookup(id.Name) != nil }
+			if helper.Name.Name == user.Name.Name && !slices.Contains(names, name) && slices.ContainsFunc(user.Unresolved, declares) {
+				names = append(names, name)
 			}
 		}
 	}
-	require.NotEmpty(t, examples, "the Example functions of %s", release.name)
+	return names
+}
 
-	write(t, user.path("go.sum"), read(t, user.path("go.sum"))+read(t, work.path("go.sum")))
-	run(t, user.dir, "go", "mod", "edit", "-module=user", "-require="+rootModule+"@v0.0.0", "-replace="+rootModule+"="+work.dir)
-	goTest := []string{"test", "-mod=mod", "-vet=off"}
-	t.Log(run(t, user.dir, "go", slices.Concat(goTest, []string{"-run", quickTests, "./examples/kv/..."}, examples)...))
-	t.Run("all of kv in "+release.name, func(t *testing.T) {
-		need.Night(t, "the tests of a release's examples/kv kill processes at real times")
-		t.Log(run(t, user.dir, "go", append(goTest, "./examples/kv/...")...))
-	})
-	t.Log(user.probe(t, "direct"))
-	return nil
+// overlayExamples returns a file for the flag -overlay of the go command. With it, the work tree has the examples of a
+// release in place of its own examples and tests. All other packages stay, so the build cache has them.
+func overlayExamples(t *testing.T, release tree) string {
+	files := tree{dir: t.TempDir()}
+	replace := map[string]string{}
+	for _, name := range work.files(t, programFile+`|_test\.go$`) {
+		replace[work.path(name)] = ""
+	}
+
+	// The helpers of tests may change freely, so the examples get those of their release.
+	ownHelpers := strings.NewReplacer("internal/testkit/", "internal/releasedkit/")
+	names := release.files(t, programFile+`|^internal/testkit/.*\.go$`)
+	for _, name := range append(names, withHelpers(t, release, release.files(t, exampleFile))...) {
+		write(t, files.path(name), ownHelpers.Replace(read(t, release.path(name))))
+		replace[work.path(ownHelpers.Replace(name))] = files.path(name)
+	}
+	text, err := json.Marshal(struct{ Replace map[string]string }{replace})
+	require.NoError(t, err)
+	write(t, files.path("overlay.json"), string(text))
+	return files.path("overlay.json")
+}
+
+// failures returns the packages that do not compile, and the tests that fail. An example that fails often ends its
+// process, so failures runs the others again without it.
+func failures(t *testing.T, module tree, args []string) (broken []string) {
+	skipped := []string{""}
+	for again := true; again; {
+		again = false
+		for _, r := range goTest(t, module, slices.Concat(args, []string{"-skip", "^(" + strings.Join(skipped, "|") + ")$"})...) {
+			change := r.pkg + ": fails, or does not compile"
+			if r.test != "" {
+				change = r.pkg + " " + r.test + ": fails"
+			}
+			if strings.Contains(r.test, "/") || slices.Contains(broken, change) {
+				continue
+			}
+			t.Logf("%s\n%s", change, r.output)
+			broken = append(broken, change)
+			skipped = append(skipped, regexp.QuoteMeta(r.test))
+			again = again || r.test != ""
+		}
+	}
+	return broken
 }

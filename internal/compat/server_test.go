@@ -5,13 +5,11 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -24,7 +22,6 @@ type server struct {
 	program string
 	ca      string // the file
 	tls     *tls.Config
-	stop    func() (exit int)
 }
 
 func startServer(t *testing.T, service tree, flags ...string) *server {
@@ -41,14 +38,12 @@ func startServer(t *testing.T, service tree, flags ...string) *server {
 	stdout, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
-	s.stop = sync.OnceValue(func() int {
+	t.Cleanup(func() {
 		if cmd.Process.Signal(os.Interrupt) != nil {
 			cmd.Process.Kill()
 		}
 		cmd.Wait()
-		return cmd.ProcessState.ExitCode()
 	})
-	t.Cleanup(func() { s.stop() })
 	require.NoError(t, json.NewDecoder(stdout).Decode(s), "the first line of the server of %s", service.name)
 	require.NotEmpty(t, s.URL, "the first line of the server of %s", service.name)
 	return s
@@ -59,27 +54,14 @@ func (s *server) client(args ...string) []string {
 	return append(args, "--server", s.URL, "--ca", s.ca)
 }
 
-// request returns the status and the body of the answer.
-func (s *server) request(t *testing.T, method, path string) (int, string) {
-	request, err := http.NewRequestWithContext(t.Context(), method, strings.TrimSuffix(s.URL, "/")+path, nil)
+// get returns the body of the answer.
+func (s *server) get(t *testing.T, path string) string {
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, strings.TrimSuffix(s.URL, "/")+path, nil)
 	require.NoError(t, err)
 	response, err := (&http.Transport{TLSClientConfig: s.tls, DisableKeepAlives: true}).RoundTrip(request)
 	require.NoError(t, err)
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
 	require.NoError(t, err)
-	return response.StatusCode, string(body)
-}
-
-// hangUp returns an address that closes each connection at once.
-func hangUp(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	t.Cleanup(func() { l.Close() })
-	go func() {
-		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
-			c.Close()
-		}
-	}()
-	return l.Addr().String()
+	return string(body)
 }

@@ -4,65 +4,12 @@ import (
 	"crypto/tls"
 	"encoding/binary"
 	"fmt"
-	"net/http"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
-
-var (
-	routePattern = regexp.MustCompile("[\"`](GET|POST|PUT|PATCH|DELETE) (/[\\w/{}$.-]*)[\"`]")
-	wildcard     = regexp.MustCompile(`\{\w+(\.\.\.)?\}`)
-)
-
-// routes returns the HTTP routes that a server answers, with their query parameters. A server cannot
-// list them, so it gets each "METHOD /path" from the code and the documents of all trees.
-func routes(t *testing.T, service tree) offer {
-	s := startServer(t, service)
-
-	// A route refuses the parameter before it does anything, and lists its own.
-	ask := func(method, path string) (served bool, parameters []string) {
-		status, body := s.request(t, method, path+"?no-such-parameter=1")
-		if m := regexp.MustCompile(`no-such-parameter.*: (\w+(?:, \w+)*)"`).FindStringSubmatch(body); m != nil && m[1] != "none" {
-			parameters = strings.Split(m[1], ", ")
-		}
-		return status != http.StatusNotFound && status != http.StatusMethodNotAllowed, parameters
-	}
-	served, _ := ask("GET", "/no/such/route")
-	require.False(t, served, "the server of %s answers every path", service.name)
-
-	o, parameterCount := offer{}, 0
-	for route := range routeCandidates(t) {
-		method, path, _ := strings.Cut(route, " ")
-		served, parameters := ask(method, wildcard.ReplaceAllString(path, "0"))
-		if served {
-			o[route] = ""
-		}
-		for _, name := range parameters {
-			o[route+"?"+name] = ""
-			parameterCount++
-		}
-	}
-	require.NotZero(t, parameterCount, "the guard finds no query parameter in %s", service.name)
-	return o
-}
-
-func routeCandidates(t *testing.T) map[string]bool {
-	candidates := map[string]bool{}
-	for _, r := range append(releases(t), work) {
-		for _, name := range r.files(t, `^(service|docs)/.*\.(go|md)$`) {
-			if strings.HasSuffix(name, "_test.go") {
-				continue
-			}
-			for _, m := range routePattern.FindAllStringSubmatch(read(t, r.path(name)), -1) {
-				candidates[m[1]+" "+strings.TrimSuffix(m[2], "{$}")] = true
-			}
-		}
-	}
-	return candidates
-}
 
 // serverMetrics scrapes a single server and a member. Both first get a compacted log, a group and a
 // request of Kafka, since some metrics appear only then.
@@ -78,8 +25,7 @@ func serverMetrics(t *testing.T, service tree) offer {
 		run(t, scratch, s.program, s.client("logs", "compact", "keys")...)
 		run(t, scratch, s.program, s.client("groups", "reset", "readers", "--log", "keys", "--to", "earliest")...)
 		s.kafkaVersions(t)
-		_, text := s.request(t, "GET", "/metrics")
-		o.addMetrics(t, kind, text)
+		o.addMetrics(t, kind, s.get(t, "/metrics"))
 	}
 	return o
 }

@@ -9,11 +9,18 @@ import (
 	"testing"
 )
 
-// Root returns the root of the repository.
-//
-// The path begins with the directory of the test's module, and may go on with "..". The cache of
-// "go test" watches only such paths. With a cleaned path, a changed page would not run the test again.
+// Root returns the root of the repository, or that of the release in [ReleaseVariable].
 func Root(t testing.TB) string {
+	t.Helper()
+	if release := os.Getenv(ReleaseVariable); release != "" {
+		return release
+	}
+	return checkout(t)
+}
+
+// checkout returns a path that begins with the directory of the test's module, and may go on with "..". The cache of
+// "go test" watches only such paths. With a cleaned path, a changed page would not run the test again.
+func checkout(t testing.TB) string {
 	t.Helper()
 	dir, err := os.Getwd()
 	check(t, err)

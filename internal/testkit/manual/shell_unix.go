@@ -40,7 +40,7 @@ func Start(t testing.TB, bin string, env ...string) *Shell {
 
 	bash := exec.Command("bash")
 	bash.Dir = t.TempDir()
-	bash.Env = append(bash.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "CHECKOUT="+Root(t), "OUTPUTS="+outputs)
+	bash.Env = append(bash.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "CHECKOUT="+checkout(t), "OUTPUTS="+outputs)
 	bash.Env = append(bash.Env, env...)
 	bash.ExtraFiles = []*os.File{codesWriter}
 	bash.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -61,6 +61,17 @@ func Start(t testing.TB, bin string, env ...string) *Shell {
 		input:    input,
 		codes:    bufio.NewScanner(codes),
 		outputs:  outputs,
+	}
+}
+
+// Follow runs a step, and ends the test if the result differs from the page. With the page of a release, it
+// reports the step as [Broken] instead, and the test goes on.
+func (s *Shell) Follow(step Step) {
+	s.t.Helper()
+	if os.Getenv(ReleaseVariable) == "" {
+		check(s.t, s.Run(step))
+	} else if err := s.Run(step.promised()); err != nil {
+		s.t.Errorf("%s%s\n%v", Broken, s.Rewrite(step.firstLine()), err)
 	}
 }
 

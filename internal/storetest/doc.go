@@ -1,3 +1,0 @@
-// Package storetest is empty: the code is in internal/testkit/storetest. The tests of released modules import this path, so
-// without it go mod tidy would fail for a program that has such a module and a newer core.
-package storetest
