@@ -230,6 +230,9 @@ func (t *tool) dispatch(args []string) (int, error) {
 	case len(rest) < c.min || len(rest) > c.max:
 		return exitError, fmt.Errorf("%s: got %d arguments, want: %s", c.name, len(rest), c.usage(flags))
 	}
+	if err := c.refuseEmpty(flags, rest); err != nil {
+		return exitError, err
+	}
 	if err := c.checkPaths(t.out, flags, rest); err != nil {
 		return exitError, err
 	}

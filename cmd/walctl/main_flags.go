@@ -86,6 +86,22 @@ func (v humanValue) plain(text string) (string, error) {
 	return fmt.Sprint(n), err
 }
 
+// refuseEmpty refuses an empty flag or argument, which is most often a variable that is not set. A command would take it for
+// no flag, or for the working directory.
+func (c *command) refuseEmpty(flags *flag.FlagSet, args []string) (err error) {
+	flags.Visit(func(f *flag.Flag) {
+		if value, ok := f.Value.(flag.Getter); ok && value.Get() == "" {
+			err = fmt.Errorf("%s: -%s is empty: give it a value, or leave it out", c.name, f.Name)
+		}
+	})
+	at := slices.Index(args, "")
+	if at < 0 {
+		return err
+	}
+	names := strings.Fields(c.args)
+	return fmt.Errorf("%s: %s is empty, want: %s", c.name, strings.Trim(names[min(at, len(names)-1)], "[]."), c.usage(flags))
+}
+
 // pathNames are the words of a usage that stand for a path on this machine.
 var pathNames = []string{"DIR", "FILE", "DIR|FILE", "IN", "OUT", "COPY", "A", "B"}
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"flag"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -71,4 +72,24 @@ func TestADoubtfulPathGetsAWarningUnlessItBeginsWithADot(t *testing.T) {
 	require.Contains(t, session(fsys, "backup log orders:0"), "warning: OUT: using a path below the working directory")
 	require.NotContains(t, session(fsys, "backup log ./nas:wal"), "warning")
 	require.ElementsMatch(t, []string{dir, "orders:0", "nas:wal"}, must(fsys.List(".")))
+}
+
+func TestNoCommandTakesAnEmptyValue(t *testing.T) {
+	fsys := memfs.NewMem()
+	for _, c := range all() {
+		line := append([]string{c.name}, slices.Repeat([]string{"name"}, c.min)...)
+		c.flags().VisitAll(func(f *flag.Flag) {
+			r := walctl(fsys, typed, append(slices.Clone(line), "-"+f.Name+"=")...)
+			require.Equal(t, exitError, r.exit)
+			require.Regexp(t, `-`+f.Name+` is empty|value "" for (flag )?-`+f.Name, r.errors, c.name)
+		})
+		for at := range min(c.max, 3) {
+			args := slices.Repeat([]string{"name"}, max(c.min, at+1))
+			args[at] = ""
+			r := walctl(fsys, typed, append([]string{c.name}, args...)...)
+			require.Equal(t, exitError, r.exit)
+			require.Contains(t, r.errors, " is empty, want: walctl "+c.name)
+		}
+	}
+	require.Empty(t, must(fsys.List(".")))
 }

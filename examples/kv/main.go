@@ -70,8 +70,9 @@ func run(args []string, stdout, stderr io.Writer) int {
 	flags := flag.NewFlagSet("kv", flag.ContinueOnError)
 	flags.SetOutput(stderr)
 	flags.Usage = func() { fmt.Fprint(stderr, usage) }
-	dir := flags.String("dir", "", "")
-	archiveDir := flags.String("archive", "", "")
+	var dir, archiveDir string
+	flags.Func("dir", "", pathFlag(&dir))
+	flags.Func("archive", "", pathFlag(&archiveDir))
 	switch err := flags.Parse(args); {
 	case errors.Is(err, flag.ErrHelp):
 		return 0
@@ -82,7 +83,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 		return 2
 	}
 	out := bufio.NewWriter(stdout)
-	c := &command{dir: *dir, archive: *archiveDir, name: flags.Arg(0), args: flags.Args()[1:], out: out, stderr: stderr}
+	c := &command{dir: dir, archive: archiveDir, name: flags.Arg(0), args: flags.Args()[1:], out: out, stderr: stderr}
 	err := c.run(context.Background())
 	err = cmp.Or(err, out.Flush())
 	switch {
@@ -95,6 +96,17 @@ func run(args []string, stdout, stderr io.Writer) int {
 		return 1
 	}
 	return 0
+}
+
+// pathFlag refuses an empty path. Otherwise a variable that is not set would turn the archive off.
+func pathFlag(path *string) func(string) error {
+	return func(text string) error {
+		if text == "" {
+			return errors.New("want a path")
+		}
+		*path = text
+		return nil
+	}
 }
 
 // command is one command line.

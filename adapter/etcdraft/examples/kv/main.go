@@ -111,6 +111,14 @@ func parse(args []string) (c config, err error) {
 	flags.DurationVar(&c.tick, "tick", 100*time.Millisecond, "the time between heartbeats")
 	flags.Uint64Var(&c.snapshotEvery, "snapshot-every", 10_000, "the `entries` between snapshots")
 	_ = flags.Parse(args) // exits after an error
+	flags.Visit(func(f *flag.Flag) {
+		if f.Value.String() == "" { // the default would be another directory or address
+			err = fmt.Errorf("-%s is empty", f.Name)
+		}
+	})
+	if err != nil {
+		return c, err
+	}
 	c.members = strings.Split(*members, ",")
 	if c.id < 1 || c.id > uint64(len(c.members)) {
 		return c, fmt.Errorf("-id is %d, want 1 to %d", c.id, len(c.members))

@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	wal "github.com/tidemark/tidemark/adapter/tidwall"
 )
@@ -44,7 +45,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 		return 0
 	case err != nil:
 		return 2
-	case flags.NArg() != 2:
+	case flags.NArg() != 2 || slices.Contains(flags.Args(), ""):
 		flags.Usage()
 		return 2
 	}

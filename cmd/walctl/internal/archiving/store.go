@@ -19,8 +19,6 @@ import (
 // OpenStore returns the store at where. The caller calls end after its last use.
 func OpenStore(fsys vfs.FS, where string) (store archive.Store, end func(), err error) {
 	switch {
-	case where == "":
-		return nil, nil, errors.New("STORE is empty, want a directory or s3://BUCKET/PREFIX")
 	case !isURL(where) && logdir.Dir{FS: fsys, Path: where}.Has(segment.FrontName):
 		return nil, nil, fmt.Errorf("%s has a log, want a STORE with an archive", where)
 	case !isURL(where):

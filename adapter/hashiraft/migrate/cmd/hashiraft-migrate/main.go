@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/tidemark/tidemark/adapter/hashiraft"
 	"github.com/tidemark/tidemark/adapter/hashiraft/migrate"
@@ -36,7 +37,8 @@ func run(args []string, stdout, stderr io.Writer) (exit int) {
 	flags := flag.NewFlagSet("", flag.ContinueOnError)
 	flags.SetOutput(stderr)
 	flags.Usage = func() { fmt.Fprint(stderr, usage); flags.PrintDefaults() }
-	base := flags.String("base", "", "the `directory` that has the node's directory \"snapshots\"; the default is the one that has OLD")
+	flags.Func("base", "the `directory` that has the node's directory \"snapshots\"; the default is the one that has OLD",
+		notEmpty(func(dir string) { opts.Snapshots = snapfiles.In(dir) }))
 	flags.BoolVar(&opts.AcceptNoEntries, "accept-no-entries", false, "the node has no entries, and no second store")
 	flags.Func("uint64", "a `key` in raft-wal that the application sets with SetUint64; may be repeated", appendTo(&opts.Uint64Keys))
 	flags.Func("bytes", "a `key` in raft-wal with 8 bytes that the application sets with Set; may be repeated", appendTo(&opts.Keys))
@@ -45,15 +47,12 @@ func run(args []string, stdout, stderr io.Writer) (exit int) {
 		return 0
 	case err != nil:
 		return 2
-	case flags.NArg() != 2:
+	case flags.NArg() != 2 || slices.Contains(flags.Args(), ""):
 		flags.Usage()
 		return 2
 	}
 
 	old, dir := flags.Arg(0), flags.Arg(1)
-	if *base != "" {
-		opts.Snapshots = snapfiles.In(*base)
-	}
 	got, err := migrate.From(context.Background(), old, dir, &opts)
 	if errors.Is(err, migrate.ErrAmbiguous) {
 		err = fmt.Errorf("%w; name it with -uint64 or -bytes", err)
@@ -77,5 +76,16 @@ func run(args []string, stdout, stderr io.Writer) (exit int) {
 }
 
 func appendTo(list *[]string) func(string) error {
-	return func(s string) error { *list = append(*list, s); return nil }
+	return notEmpty(func(s string) { *list = append(*list, s) })
+}
+
+// notEmpty refuses an empty value, which is most often a variable that is not set.
+func notEmpty(set func(string)) func(string) error {
+	return func(s string) error {
+		if s == "" {
+			return errors.New("give it a value, or leave it out")
+		}
+		set(s)
+		return nil
+	}
 }
