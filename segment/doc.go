@@ -201,7 +201,11 @@
 //	64   incompat   u64   as in the header
 //	72   compat     u64   as in the header; bit 0 GIVENUP: the segments between id and
 //	                      this one were given up as damaged, not truncated; bit 1
-//	                      TRUNCATES: a truncation at the back or a reset began it
+//	                      TRUNCATES: a truncation at the back or a reset began it; bits 8
+//	                      to 23 HISTORY: as in the segment written before, but another
+//	                      value after a copy was opened or with GIVENUP; bits 24 to 63
+//	                      TRUNCATION: the id of the newest earlier segment that had
+//	                      TRUNCATES. A writer may leave both fields 0
 //	80   -          48    zero
 //
 // If id is 0, salt to last are 0 too, and irregular is the segment's own id. Otherwise:

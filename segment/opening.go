@@ -9,6 +9,12 @@ const CompatGivenUp = 1 << 0
 // CompatTruncates is a bit of [Opening.Compat]: a truncation at the back or a reset began the segment.
 const CompatTruncates = 1 << 1
 
+// The positions of the fields of a [Past] in [Opening.Compat], in bits.
+const (
+	historyShift    = 8
+	truncationShift = 24
+)
+
 const (
 	openingSize = 128
 	sealSize    = 64
@@ -22,6 +28,29 @@ type Opening struct {
 	Compat    uint64
 
 	incompat uint64
+}
+
+// Past is what a segment knows of the earlier ones, which may be dropped. It lets a backup tell a truncation from a loss.
+type Past struct {
+	History    uint16 // changes when a copy is opened for writing, and when segments are given up
+	Truncation uint64 // id of the newest segment with [CompatTruncates], this one included; 0: none is known
+}
+
+// Past returns the past of the segment id, which has this opening.
+func (o Opening) Past(id uint64) Past {
+	p := Past{History: uint16(o.Compat >> historyShift), Truncation: o.Compat >> truncationShift}
+	if o.Compat&CompatTruncates != 0 {
+		p.Truncation = id
+	}
+	return p
+}
+
+// SetPast stores p in a new opening. It leaves out an id that does not fit.
+func (o *Opening) SetPast(p Past) {
+	o.Compat |= uint64(p.History) << historyShift
+	if p.Truncation>>(64-truncationShift) == 0 {
+		o.Compat |= p.Truncation << truncationShift
+	}
 }
 
 // Pin names the end of a segment. All bytes after it are dead. Section 5.

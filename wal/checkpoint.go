@@ -7,10 +7,12 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	copier "github.com/tidemark/tidemark/wal/internal/backup"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // Checkpoint copies the log to dir, where it may be opened as a log. The log stays in use
@@ -23,16 +25,18 @@ import (
 // the disk needs room for both. An error leaves the earlier checkpoint, and a crash leaves either.
 //
 // A checkpoint follows TruncateFront, TruncateBack and Reset. It does not follow a loss: a restore of an
-// older copy, an ambiguous tail, or a power loss that took records before their sync. To tell them apart,
-// Checkpoint needs a note in the segment that a TruncateBack or a Reset begins. That note is missing if
-// TruncateFront has since removed the segment, or if an older release has truncated the log. Checkpoint
-// then refuses to drop records from dir, except for those below FirstLSN.
+// older copy, an ambiguous tail, or a power loss that took records before their sync. Checkpoint then
+// refuses to drop records from dir, except for those below FirstLSN.
 //
 // Checkpoint ends the active segment, as [Log.Rotate] does, and gives each older segment a second
-// name in dir: a hard link. That copies no data. So damage to a file on the disk damages the log
-// and the copy, and the space of a dropped segment comes back only when the copy has dropped it
-// too. The log never changes a file that it has linked. If dir is on another file system, or if the
-// file system allows no links, Checkpoint copies the files.
+// name in dir: a hard link. That copies no data. It protects the records from a truncation and from
+// the removal of the log, but not from damage: a stray write or a bad sector hits the log and the
+// copy alike. For a backup, choose a dir on another disk, or run "walctl backup", which never links. The
+// space of a dropped segment comes back only when the copy has dropped it too. The log never changes
+// a file that it has linked. If the file system cannot make the link, Checkpoint copies the file.
+//
+// Only the owner of dir can read the new files. A link has the permissions of the log's file. So if
+// both that file and dir are open to other users, Checkpoint copies it.
 //
 // Appends and truncations go on during a Checkpoint. But the log deletes the files of dropped
 // segments only when Checkpoint returns. Until then, appends on a full disk return [ErrNoSpace].
@@ -56,6 +60,8 @@ import (
 //   - [fs.ErrExist]: dir has other files, another log, or a checkpoint that was opened for writing.
 //     Or the checkpoint has records that this log lacks, and the log's files show no truncation
 //     that has dropped them. The log may have been restored. Keep dir, and use another directory.
+//   - [ErrOwned]: a part of the owner's state lies outside of the log, as with a machine's store or
+//     Pebble's tables. The message names the call that copies all of it.
 //   - [ErrLocked]: dir is open for writing, or it is the directory of this log.
 //   - [ErrNoSpace]: the disk of the log or that of dir is full.
 //   - [ErrClosed]: Close was called. It also ends a Checkpoint that runs.
@@ -65,7 +71,9 @@ import (
 //     FRONT. It needs dropped records until the log drops their segment.
 //   - [ErrCorrupt]: the log is that of a set of streams or of a machine, and lacks records that they need.
 //   - An error of [Log.Rotate], or of the file system.
-func (l *Log) Checkpoint(dir string) (last LSN, err error) { return l.checkpoint(dir, Sidecar{}) }
+func (l *Log) Checkpoint(dir string) (last LSN, err error) {
+	return l.checkpoint(dir, Sidecar(kind.Of(l.Meta()).Sidecar))
+}
 
 // Sidecar describes a file of the caller in the log's directory, such as a snapshot, that the meta
 // names. The caller makes the file durable before a meta names it, and never changes it. It may
@@ -92,6 +100,12 @@ func (l *Log) CheckpointWith(dir string, s Sidecar) (last LSN, err error) {
 }
 
 func (l *Log) checkpoint(dir string, s Sidecar) (last LSN, err error) {
+	if dir == "" {
+		return 0, fmt.Errorf("wal: the directory of the checkpoint has no name: %w", fs.ErrInvalid)
+	}
+	if err := l.refusePart(dir); err != nil {
+		return 0, err
+	}
 	if dir, err = l.fs.Abs(dir); err != nil {
 		return 0, fmt.Errorf("wal: %w", err)
 	}
@@ -116,6 +130,47 @@ func (l *Log) checkpoint(dir string, s Sidecar) (last LSN, err error) {
 	return 0, fmt.Errorf("wal: checkpoint in %s: %w", dir, err)
 }
 
+// refusePart returns an error if a checkpoint in dir would lack a part of the owner's state.
+func (l *Log) refusePart(dir string) error {
+	if l.copying.forTool || inner.Of(l).IsRestCopied(dir) {
+		return nil
+	}
+	metas, err := l.innerMetas()
+	if err != nil {
+		return err
+	}
+	if outside := kind.OutsideOf(append(metas, l.Meta())...); outside != nil {
+		return fmt.Errorf("%w: a checkpoint of %s would lack %s: call %s", ErrOwned, l.dir, outside.What, outside.Call)
+	}
+	return nil
+}
+
+// innerMetas returns the metas of the logs that the owner keeps in this one. Without an open owner, it reads the records.
+func (l *Log) innerMetas() ([][]byte, error) {
+	if metas, ok := inner.Of(l).ShownMetas(); ok {
+		return metas, nil
+	}
+	_ = inner.Of(l).Refresh() // the copy meets an error that lasts
+	find := kind.Of(l.Meta()).InnerMetas
+	if find == nil {
+		return nil, nil
+	}
+	for {
+		var err error
+		metas := find(func(yield func([]byte) bool) {
+			for r, readErr := range l.Records(l.FirstLSN()) {
+				err = readErr
+				if err != nil || !yield(r.Data) {
+					return
+				}
+			}
+		})
+		if !errors.Is(err, ErrTruncated) { // otherwise the writer has moved those metas
+			return metas, err
+		}
+	}
+}
+
 // copyTo locks dir, and writes the checkpoint.
 func (l *Log) copyTo(dir string, s Sidecar) (last LSN, err error) {
 	if err := findTarget(l.fs, dir, s); err != nil {
@@ -126,8 +181,9 @@ func (l *Log) copyTo(dir string, s Sidecar) (last LSN, err error) {
 		return 0, err
 	}
 	defer lock.Close() // nothing was written to it
-	src := copier.Source{FS: l.fs, Dir: l.dir, Image: l.imageBeside, Live: true, Sidecar: copier.Sidecar(s), Codec: l.codec,
-		Stopped: l.copying.stopped, Logger: l.logger}
+	lock.LimitPerm(vfs.Private)
+	src := copier.Source{FS: l.fs, Dir: l.dir, Image: l.imageBeside, Live: true, Sidecar: kind.Sidecar(s), Codec: l.codec,
+		MayLink: !l.copying.forTool, Stopped: l.copying.stopped, Logger: l.logger}
 	if l.viewer == nil {
 		resume := l.tail.Supply().PauseRemovals()
 		defer resume()
@@ -192,9 +248,11 @@ func (l *Log) imageBeside() (front segment.Front, err error) {
 type copying struct {
 	begin chan struct{} // holds a value while a Checkpoint runs, and after Close
 	quit  chan struct{} // closed by Close
+
+	forTool bool // walctl has opened the log. Its backups have no links, and it refuses a part of a state by itself
 }
 
-func newCopying() copying { return copying{make(chan struct{}, 1), make(chan struct{})} }
+func newCopying() copying { return copying{begin: make(chan struct{}, 1), quit: make(chan struct{})} }
 
 // stopped returns ErrClosed if Close was called.
 func (c copying) stopped() error {

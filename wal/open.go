@@ -312,6 +312,7 @@ func newLog(dir string, o Options) *Log {
 	l := new(Log)
 	l.openLog = &openLog{fs: o.FS, dir: dir, limits: o.limits(), codec: o.codec(),
 		hooks: newHookRunner(o.Hooks), stats: new(statistics), chain: chain.New(o.FS, dir), copying: newCopying(), closed: make(chan struct{})}
+	l.copying.forTool = owner.Granted(&o.grants)&owner.Tool != 0
 	l.chain.PassDamage = o.PassDamage
 	l.chain.Indexes.Most = cmp.Or(o.IndexMemory, l.chain.Indexes.Most)
 	if o.AwaitArchive {

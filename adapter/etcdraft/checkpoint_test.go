@@ -38,6 +38,12 @@ func TestCheckpointHasTheSnapshot(t *testing.T) {
 	require.ErrorIs(t, errOf(d.Stat("copy/snapshot-00000000000000000004")), os.ErrNotExist)
 }
 
+func TestCheckpointOfTheLogHasTheSnapshotToo(t *testing.T) {
+	s, d := filled(t, update{HardState: hard(1, 1, 3), Snapshot: snapshot(3, 1)})
+	require.NoError(t, errOf(s.Log().Checkpoint("copy")))
+	require.Equal(t, dump(s), dumpCheckpoint(t, d))
+}
+
 func TestCheckpointRefusesADamagedSnapshot(t *testing.T) {
 	s, d := filled(t, update{HardState: hard(1, 1, 3), Snapshot: snapshot(3, 1)})
 	require.NoError(t, errOf(s.Checkpoint("copy")))

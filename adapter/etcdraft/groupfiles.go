@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strconv"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 	"github.com/tidemark/tidemark/wal/streams"
@@ -94,6 +95,7 @@ func (g *Groups) checkpoint(dir string) error {
 		}
 	}
 	defer g.keepFiles()()
+	defer owner.CopiesRest(g.set.Log(), temp)()
 	err := g.set.Checkpoint(temp)
 	if err == nil {
 		err = g.copySnapshots(temp)

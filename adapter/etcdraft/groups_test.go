@@ -176,6 +176,7 @@ func TestCheckpointOfGroupsHasTheSnapshotsOfOneMoment(t *testing.T) {
 	require.NoError(t, g.Create("a", "b", "bare", "empty"))
 	u := update{HardState: hard(1, 0, 4), Snapshot: snapshot(3, 1), Entries: entries(4, 1)}
 	require.NoError(t, g.Save(batch{g.of("a"): u, g.of("b"): u, g.of("bare"): etcdraft.NewGroup(voters(1), nil)}))
+	require.ErrorContains(t, g.Set().Checkpoint("part"), "call Groups.Checkpoint")
 	want := g.states()
 	disk.before = sync.OnceFunc(func() {
 		require.NoError(t, g.of("a").Save(update{Snapshot: snapshot(9, 1)}))

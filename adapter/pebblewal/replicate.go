@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -152,7 +153,8 @@ func (db *DB) appendRun(run Run) error {
 // Checkpoint copies the database to dir, as a backup or as the start of a replica. The DB stays in
 // use. The copy has every write that returned before the call, and last is the LSN of its last
 // batch. The copy is durable when Checkpoint returns. On the same file system it consists mostly of
-// hard links. Its log is in dir/log, whatever Options.LogDir is.
+// hard links, so damage to a file hits both. Only its owner can enter dir. Its log is in dir/log, whatever
+// Options.LogDir is.
 //
 // If dir exists, the error is fs.ErrExist. The other errors are those of [pebble.DB.Checkpoint] and
 // [wal.Log.Checkpoint]. After one of these or a crash, the copy is incomplete: remove dir.
@@ -188,8 +190,13 @@ func (db *DB) checkpoint(dir string) (wal.LSN, error) {
 		return 0, err
 	}
 	defer hold.Release()
+	if err := db.opts.fs().MkdirAll(dir, 0o700); err != nil { // Pebble would let all users read its copy
+		return 0, err
+	}
 	if err := db.pebble.Checkpoint(filepath.Join(dir, pebbleName)); err != nil {
 		return 0, err
 	}
-	return db.log.Checkpoint(filepath.Join(dir, logName))
+	logDir := filepath.Join(dir, logName)
+	defer owner.CopiesRest(db.log, logDir)()
+	return db.log.Checkpoint(logDir)
 }

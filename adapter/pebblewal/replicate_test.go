@@ -4,6 +4,9 @@ import (
 	"context"
 	"io"
 	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
 	"sync"
 	"testing"
 
@@ -100,6 +103,24 @@ func TestBadUseOfAReplica(t *testing.T) {
 	require.NoError(t, replica.Replicate(firstRun(t, db, replica.Applied()+1)))
 	fails(t, replica.Replicate(run), wal.ErrConflict, "3")
 	require.Equal(t, "a=12", dump(t, replica))
+}
+
+func TestNoCheckpointLeavesTheTablesOut(t *testing.T) {
+	_, o := fresh()
+	db := open(t, "db", o)
+	add(t, db, "a=1")
+	fails(t, errOf(db.Log().Checkpoint("backup")), wal.ErrOwned, "call DB.Checkpoint")
+	require.NoError(t, errOf(db.Checkpoint("backup")))
+}
+
+func TestCheckpointIsPrivate(t *testing.T) {
+	db := open(t, filepath.Join(t.TempDir(), "db"), &pebblewal.Options{})
+	add(t, db, "a=1")
+	backup := filepath.Join(t.TempDir(), "backup")
+	require.NoError(t, errOf(db.Checkpoint(backup)))
+	info, err := os.Stat(backup)
+	require.NoError(t, err)
+	require.True(t, info.Mode().Perm() == 0o700 || runtime.GOOS == "windows", info.Mode())
 }
 
 func TestReplicaRefusesAnotherHistory(t *testing.T) {

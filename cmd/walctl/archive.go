@@ -2,10 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
+	"strconv"
 	"strings"
 	"time"
 
@@ -21,7 +24,7 @@ var archiveCommand = command{
 	long: `
 Adds the durable records of the log in DIR to the archive in STORE. That is a directory,
 or s3://BUCKET/PREFIX, which needs the program walctl-s3. A program may write to the log
-meanwhile, and does not notice. archive needs no key.
+meanwhile, and does not notice.
 
 Unlike a backup, an archive keeps the log as it was at each upload, also after the log
 has dropped those records. "walctl restore" goes back to any of these points.
@@ -44,11 +47,15 @@ The program counts as running until it closes its archiver, or has been silent f
 seconds. If archive has stood in during an outage, the program takes the archive back.
 
 With -follow, the first upload must succeed. After that archive goes on while the store is
-down. After Ctrl-C or SIGTERM it uploads once more, for at most 10 seconds.`,
+down. After Ctrl-C or SIGTERM it uploads once more, for at most 10 seconds.
+
+` + aboutParts + `
+An archive also lacks the snapshot file of a single etcdraft node.`,
 	examples: []example{
 		{"walctl archive /var/lib/db/wal /backup/db", "uploads what is new, once"},
 		{"walctl archive -follow -keep 7d /var/lib/db/wal s3://backups/db", "uploads each second, and keeps the points of a week"},
 	},
+	keys:   keysForWhole,
 	prints: []any{archivedLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		o := archiving.UploadOptions{Progress: t.out.progress, Warn: t.out.warn}
@@ -57,7 +64,17 @@ down. After Ctrl-C or SIGTERM it uploads once more, for at most 10 seconds.`,
 		flags.DurationVar(&o.Archive.Keep, "keep", 0, "delete the points that are older than this `TIME`; 0: none")
 		flags.BoolVar(&o.Archive.MustExist, "must-exist", false, "begin no new archive, for example on a disk that is not mounted")
 		flags.IntVar(&o.Archive.NewTimeline, "new-timeline", 0, "take over although the log lacks archived records, as timeline `N`")
-		return func(args []string) (int, error) { return runArchive(t.ctx, t.out, t.log(args[0]), args[1], o) }
+		flags.Func("perm", "in a directory: let new files have its permissions, up to the octal `MODE`; default 600", func(text string) error {
+			perm, err := strconv.ParseUint(text, 8, 9)
+			if err != nil {
+				return errors.New("want an octal mode, such as 640")
+			}
+			o.Perm = fs.FileMode(perm)
+			return nil
+		})
+		return t.wholeOrLogOnly(flags, content.Log.RefuseArchivedPart, func(args []string) (int, error) {
+			return runArchive(t.ctx, t.out, t.log(args[0]), args[1], o)
+		})
 	},
 }
 

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/transfer"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 )
@@ -23,16 +24,16 @@ backup refuses an OUT with records that the log has lost, for example in a resto
 also refuses a set of streams that has given up damaged records: OUT may have them.
 
 The backup of a node of etcdraft has its snapshot file. Other files in DIR are not
-copied, and backup names them on stderr, except for the files .repaired-TIME. It refuses
-a set of etcdraft groups that has snapshot files. The program can copy such a set with
-Groups.Checkpoint.
+copied, and backup names them on stderr, except for the files .repaired-TIME.
+
+` + aboutParts + `
 
 If the log has a torn or ambiguous tail, the backup ends before it, and backup says so
 on stderr.
 
-On the same file system, finished segments are not copied: OUT gets hard links to
-them. That protects the records from a truncation or a deleted directory, but not from
-a damaged disk. So copy OUT to another disk, with any tool, or choose an OUT there.
+OUT shares no file and no block with the log, so damage to the log's files does not reach
+it. Only another disk protects it from the loss of the disk. Only their owner can read the
+new files, whatever the permissions of OUT are. To share them, run chmod after each backup.
 
 To restore a backup, stop the program and put a copy of OUT in the place of DIR.
 If you are root, give the copy to the user of the program: chown -R USER: DIR.
@@ -44,9 +45,10 @@ until the log has removed its whole segment.`,
 	examples: []example{
 		{"walctl backup /var/lib/db/wal /backup/db-wal", "makes a backup, or brings it up to date"},
 	},
+	keys:   keysForWhole,
 	prints: []any{backupLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
-		return func(args []string) (int, error) {
+		return t.wholeOrLogOnly(flags, content.Log.RefusePart, func(args []string) (int, error) {
 			done, err := transfer.Backup(t.ctx, t.log(args[0]), args[1], t.base, t.out.progress)
 			if err != nil {
 				return exitError, err
@@ -55,13 +57,13 @@ until the log has removed its whole segment.`,
 				t.out.warn("backup: %s", warning)
 			}
 			return exitSound, t.out.put(backupLine(done))
-		}
+		})
 	},
 }
 
 type backupLine transfer.BackedUp
 
 func (l backupLine) String() string {
-	return fmt.Sprintf("saved in %s: %s\n%s; new: %d linked, %d copied with %s\n",
-		l.Out, words.Span(l.First, l.Last), words.Count(l.Segments, "segment"), l.Linked, l.Copied, words.Bytes(l.Bytes))
+	return fmt.Sprintf("saved in %s: %s\n%s; new: %d copied with %s\n",
+		l.Out, words.Span(l.First, l.Last), words.Count(l.Segments, "segment"), l.Copied, words.Bytes(l.Bytes))
 }

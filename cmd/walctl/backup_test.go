@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -215,9 +217,22 @@ func TestInterruptedBackupStaysSound(t *testing.T) {
 	})
 }
 
-func TestBackupSaysWhatItLacksOfAnOwner(t *testing.T) {
-	fsys := memfs.NewMem()
-	runStore(t, dir, onLog(fsys), 0, "first")
-	answers(t, fsys, "backup log backup", exitSound, "use Machine.Checkpoint")
-	require.Empty(t, walctl(smallMachine(t), "", "backup", dir, "backup").errors)
+func TestBackupSharesNoFileWithTheLog(t *testing.T) {
+	for _, isUpdate := range []bool{false, true} {
+		fsys := threeSegments(t)
+		if isUpdate {
+			l := open(t, fsys)
+			require.NoError(t, errors.Join(second(l.Checkpoint("copy")), l.Close()))
+		}
+		succeeds(t, fsys, "backup", dir, "copy")
+		require.Contains(t, succeeds(t, fsys, "backup", dir, "copy"), "new: 0 copied")
+		for id := range uint64(3) {
+			file := must(fsys.Open(path(id+1), vfs.ReadWrite))
+			require.NoError(t, errors.Join(second(file.WriteAt(make([]byte, 100), segment.HeaderSize)), file.Close()))
+		}
+		r := walctl(fsys, "", "verify", "copy")
+		require.Zero(t, r.exit, "the backup has the damage of its log: %s", r.out)
+	}
 }
+
+func second[T any](_ T, err error) error { return err }

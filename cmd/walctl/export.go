@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stream"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/transfer"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/format/kind"
 )
 
 var exportCommand = command{
@@ -38,16 +39,16 @@ first and the last line, use jq -c 'select(.export | not)'.
 In PowerShell, pass a file name as OUT. Its > changes the bytes of the binary form, and
 import refuses the result.
 
-export refuses a set of etcdraft groups that has snapshot files. The program can copy
-such a set with Groups.Checkpoint.`,
+` + aboutParts,
 	examples: []example{
 		{"walctl export /var/lib/db/wal - | ssh backup 'walctl import - /srv/wal'", "copies the log to another machine"},
 	},
+	keys:   keysForWhole,
 	prints: []any{savedRecord{}, savedMeta{}, savedEncoded{}, savedSnapshot{}, savedEnd{}},
-	setup: func(t *tool, _ *flag.FlagSet) action {
-		return func(args []string) (int, error) {
+	setup: func(t *tool, flags *flag.FlagSet) action {
+		return t.wholeOrLogOnly(flags, content.Log.RefusePart, func(args []string) (int, error) {
 			return runSave(t.ctx, t.out, transfer.Export, t.log(args[0]), args[1])
-		}
+		})
 	},
 }
 
@@ -123,9 +124,13 @@ func printSaved(ctx context.Context, w io.Writer, log content.Log, s transfer.Sa
 		fmt.Fprint(w, damageOf(g))
 		exit = exitCorrupt
 	}
-	if s.IsSet && log.HasGroupSnapshots(ctx) {
+	switch outside, _ := log.Outside(ctx); outside {
+	case nil:
+	case kind.GroupSnapshots:
 		fmt.Fprintf(w, "The snapshot files of the raft groups are not saved. "+
 			"After import, copy snapshot-* from %s to the new set.\n", log.Path)
+	default:
+		fmt.Fprintf(w, "Only the log is saved, without %s.\n", outside.What)
 	}
 	if s.SnapshotErr != nil {
 		fmt.Fprintf(w, "missing: %s\n", words.Plain(s.SnapshotErr))

@@ -74,7 +74,7 @@ func TestSavingBesideATruncationIsWholeOrSaysSo(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			failed := 0
-			beside(t, "export log -", build, change, func(t *testing.T, r result, before, after string) {
+			beside(t, "export -log-only log -", build, change, func(t *testing.T, r result, before, after string) {
 				if r.exit == exitSound {
 					require.Contains(t, []string{before, after}, imported(t, r.out))
 					return

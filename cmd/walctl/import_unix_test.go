@@ -16,16 +16,16 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-func TestImportMakesFilesAsOpenDoes(t *testing.T) {
-	t.Run("own directory", func(t *testing.T) { importMakesFilesAsOpenDoes(t, -1, -1) })
+func TestImportGivesFilesAwayAsOpenDoes(t *testing.T) {
+	t.Run("own directory", func(t *testing.T) { importGivesFilesAway(t, -1, -1) })
 	t.Run("directory of another user", func(t *testing.T) {
 		need.Root(t) // to give files away
-		importMakesFilesAsOpenDoes(t, 4321, 4322)
+		importGivesFilesAway(t, 4321, 4322)
 	})
 }
 
-// importMakesFilesAsOpenDoes uses directories of that user and group. With -1 they are the caller's.
-func importMakesFilesAsOpenDoes(t *testing.T, uid, gid int) {
+// importGivesFilesAway uses directories of that user and group. With -1 they are the caller's.
+func importGivesFilesAway(t *testing.T, uid, gid int) {
 	type rights struct {
 		mode     fs.FileMode
 		uid, gid uint32
@@ -45,8 +45,10 @@ func importMakesFilesAsOpenDoes(t *testing.T, uid, gid int) {
 	require.Zero(t, r.exit, r.errors)
 	names := must(vfs.OS().List(made))
 	require.Len(t, names, 4, "a segment, FRONT, LOCK and the snapshot")
+	want := rightsOf(opened, "FRONT")
+	want.mode = 0o600
 	for _, name := range names {
-		require.Equal(t, rightsOf(opened, "FRONT"), rightsOf(made, name), name)
+		require.Equal(t, want, rightsOf(made, name), name)
 	}
 }
 

@@ -81,7 +81,7 @@ func main() {
 func runOn(ctx context.Context, fsys vfs.FS, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	outside := journal.NewOutside(fsys)
 	defer outside.Close() // it has only read
-	t := &tool{ctx: ctx, fsys: outside.FS(), base: fsys, outside: outside, stdin: &input{ctx: ctx, in: stdin}}
+	t := &tool{ctx: ctx, fsys: logdir.KeepPerm(outside.FS()), base: fsys, outside: outside, stdin: &input{ctx: ctx, in: stdin}}
 	t.out = printer{stdout: bufio.NewWriter(stdout), stderr: stderr, progress: progress.On(stderr)}
 	exit := t.run(args)
 	err := outside.Err()

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/internal/human"
 )
 
@@ -16,7 +18,33 @@ import (
 const (
 	keysToRead     = "decrypt with the keys in `FILE`"
 	keysForStreams = "look into the streams of an encrypted set, with the keys in `FILE`"
+	keysForWhole   = "check that an encrypted set has all its state in the log, with the keys in `FILE`"
 )
+
+// aboutParts is the paragraph about -log-only in the help of the commands that copy a log.
+const aboutParts = `Some programs keep a part of their state outside of the log: a machine with a store, also
+on a stream, a Pebble database, and etcdraft groups with snapshot files. The command
+refuses such a log, and names the call with which the program copies all. Only -keys shows
+the streams of an encrypted set. With -log-only it copies the log all the same. That copy
+serves "walctl repair -from", but the program cannot start from it alone.`
+
+// refusePart is [content.Log.RefusePart] or [content.Log.RefuseArchivedPart].
+type refusePart func(log content.Log, ctx context.Context, command string) error
+
+// wholeOrLogOnly declares -log-only, and returns an action that runs do. Without that flag, it first lets refuse judge the log in
+// the first argument.
+func (t *tool) wholeOrLogOnly(flags *flag.FlagSet, refuse refusePart, do action) action {
+	logOnly := flags.Bool("log-only", false, "copy the log although a part of the program's state lies outside of it")
+	return func(args []string) (int, error) {
+		if *logOnly {
+			return do(args)
+		}
+		if err := refuse(t.log(args[0]), t.ctx, flags.Name()); err != nil {
+			return exitError, err
+		}
+		return do(args)
+	}
+}
 
 // streamFlag declares -stream.
 func streamFlag(flags *flag.FlagSet, name *string, usage string) {

@@ -44,6 +44,7 @@ If you pass keys, they must read the whole log. A set, a state machine or a queu
 have all its live records. -accept-loss restores what is there all the same.
 
 -rehearse does all of that, and removes the log again. It verifies the snapshot too.
+If the program also needs a store or Pebble's tables, it fails without -first or -log-only.
 Without DIR it uses the temporary directory, which needs room for the log.
 
 If you are root, give the log to the user of the program: chown -R USER: DIR.

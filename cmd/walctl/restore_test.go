@@ -37,7 +37,7 @@ func TestRestoreOfRaftGroupsWithSnapshotFilesNeedsLogOnly(t *testing.T) {
 	store, fsys := t.TempDir(), memfs.NewMem()
 	set := openSetIn(t, fsys, dir)
 	require.NoError(t, errors.Join(must(set.Create("east", 1)).SetMeta([]byte(groupMeta)), set.Close()))
-	require.Contains(t, withStore(fsys, store, "archive log STORE"), "has no snapshot files")
+	require.Contains(t, withStore(fsys, store, "archive -log-only log STORE"), "has no snapshot files")
 	for _, line := range []string{"restore -rehearse STORE new", "restore STORE new"} {
 		require.Contains(t, withStore(fsys, store, line), "pass -log-only\nexit 1")
 		require.Contains(t, withStore(fsys, store, line+" -log-only"), "exit 0")

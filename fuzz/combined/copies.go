@@ -72,7 +72,7 @@ func (h *history) checkBackup() {
 func (h *history) tryBackup() (err error) {
 	if h.tool != nil && h.oneIn(2) {
 		h.syncQueue()
-		_, err = h.tool(h.disk.FS(), "", "backup", logDir, backupDir)
+		_, err = h.tool(h.disk.FS(), "", "backup", "-log-only", logDir, backupDir)
 	} else {
 		err = h.program.Checkpoint(backupDir)
 	}
@@ -101,7 +101,7 @@ func (h *history) export() {
 		return
 	}
 	h.syncQueue()
-	what, args, codec := "export", []string{"export", logDir, "-"}, h.codecFrom(0)
+	what, args, codec := "export", []string{"export", "-log-only", logDir, "-"}, h.codecFrom(0)
 	if !h.compresses && h.oneIn(2) {
 		what = "plain copy"
 		args = append([]string{"dump", "-json", logDir}, h.keysFlag()...)

@@ -43,7 +43,7 @@ var diagram = []row{
 		"internal/format/codec internal/vfs recovery segment wal/streams"},
 	{"cmd/walctl/internal/transfer", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/progress cmd/walctl/internal/repair cmd/walctl/internal/stream cmd/walctl/internal/words " +
-		"internal/format/restoremark internal/format/codec internal/format/kind internal/format/raftfile internal/format/streamop internal/vfs recovery segment wal " +
+		"internal/format/restoremark internal/format/codec internal/format/kind internal/format/raftfile internal/format/streamop internal/owner internal/vfs recovery segment wal " +
 		"wal/streams"},
 	{"cmd/walctl/internal/repair", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/verify cmd/walctl/internal/words internal/format/restoremark internal/format/kind internal/format/machinefmt " +

@@ -9,7 +9,10 @@ type Handle struct {
 }
 
 // Inner is *inner.Log. The server imports this package, and may not import that one.
-type Inner interface{ Attend() }
+type Inner interface {
+	Attend()
+	CopiesRest(dir string) (end func())
+}
 
 // NewHandle returns the first handle of a log.
 func NewHandle(inner Inner, refusal error) Handle { return Handle{inner, refusal} }
@@ -39,3 +42,7 @@ func Lend[T any, L interface {
 // Attend promises a writable wal.Log that the caller soon asks for the sync of each asynchronous append. The log then
 // leaves the write to that sync, which saves a timer and two goroutines. If the caller does not ask, the log writes late.
 func Attend(log Log) { InnerOf(log).Attend() }
+
+// CopiesRest promises a wal.Log that the caller copies the state outside of it, such as a machine's store. Without that promise,
+// a checkpoint of such a log fails. It holds for a checkpoint in dir, until the call of end.
+func CopiesRest(log Log, dir string) (end func()) { return InnerOf(log).CopiesRest(dir) }

@@ -43,7 +43,7 @@ func (d *osDir) open(name string, flag int, elsewhere func(name string) (File, e
 	}
 	file, perm := 0, uint32(0)
 	if flag&os.O_CREATE != 0 {
-		perm = uint32(d.permIn(d.dir))
+		perm = uint32(d.permIn(d.dir) &^ d.denied)
 	}
 	err := d.at(func(fd int) (err error) {
 		file, err = unix.Openat(fd, filepath.Base(name), flag|unix.O_CLOEXEC, perm)

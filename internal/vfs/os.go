@@ -122,7 +122,8 @@ func (o osFS) Lock(name string) (LockedDir, error) {
 	}
 	perm := o.permIn(dir)
 	file, err := openPlain(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
-	if err == nil { // it is new: another one may be a link to any file
+	isNew := err == nil
+	if isNew { // another one may be a link to any file
 		osGive(file, dir)
 		if o.perm == 0 && perm != filePerm {
 			_ = file.Chmod(perm) // despite the umask; some file systems have no modes
@@ -132,6 +133,9 @@ func (o osFS) Lock(name string) (LockedDir, error) {
 		return nil, err
 	}
 	d, what, spare := &osDir{osFS: o, path: path, real: path, dir: dir, locked: dir}, path, file
+	if isNew {
+		d.newFile = name
+	}
 	if real, err := evalSymlinks(path); err == nil {
 		d.real = real
 	}
@@ -159,12 +163,27 @@ type osDir struct {
 	dir    *os.File    // the directory
 	locked *os.File    // dir, or the file that is locked instead
 
+	newFile string      // the file that Lock has made; "": it was there
+	denied  fs.FileMode // the permissions that no new file gets
+
 	kind    atomic.Uint64 // see osFile
 	listing sync.Mutex    // held while dir is read, since dir has one offset
 }
 
 // has reports whether name is in the directory.
 func (d *osDir) has(name string) bool { return filepath.Dir(name) == d.path }
+
+// LimitPerm implements [LockedDir].
+func (d *osDir) LimitPerm(perm fs.FileMode) {
+	d.denied = fs.ModePerm &^ (filePerm | perm)
+	if d.newFile == "" || d.permOf(d.newFile)&d.denied == 0 {
+		return
+	}
+	if file, err := openOwn(d.newFile); err == nil { // it is empty, so a failure shows nothing
+		_ = file.Chmod(d.permOf(d.newFile) &^ d.denied)
+		_ = file.Close()
+	}
+}
 
 // permIn returns the permissions of new files in dir. By default, users who may read dir may read
 // its files.

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"errors"
+	"io/fs"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -112,6 +113,9 @@ type pooledDir struct {
 
 // Check implements [LockedDir].
 func (d *pooledDir) Check() error { return d.lock.Check() }
+
+// LimitPerm implements [LockedDir].
+func (d *pooledDir) LimitPerm(perm fs.FileMode) { d.lock.LimitPerm(perm) }
 
 // Close implements [LockedDir].
 func (d *pooledDir) Close() error { return d.lock.Close() }

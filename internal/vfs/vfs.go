@@ -20,6 +20,7 @@ package vfs
 import (
 	"errors"
 	"io"
+	"io/fs"
 	"syscall"
 	"time"
 )
@@ -127,6 +128,9 @@ type private interface {
 	// copyAccess implements [CopyAccess].
 	copyAccess(from, to string) error
 
+	// permOf implements [PermOf].
+	permOf(name string) fs.FileMode
+
 	sealed()
 }
 
@@ -142,6 +146,11 @@ type LockedDir interface {
 	// open. The error is ErrMoved if another directory, or none, is there now. After any
 	// other error this is not known.
 	Check() error
+
+	// LimitPerm makes the files that Create makes from now on no wider than perm. That also holds for the
+	// file that Lock has just made. Their owner may always read and write them. Call LimitPerm before
+	// others use the directory.
+	LimitPerm(perm fs.FileMode)
 }
 
 // Sealed is embedded in every implementation of [FS]. So only this module can implement FS, and FS

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"io/fs"
 	"path/filepath"
 	"sync"
 	"time"
@@ -242,6 +243,8 @@ type wrapLock struct {
 
 // Check does not call the handler: like IsRoot and MayCreate, it changes nothing.
 func (l *wrapLock) Check() error { return l.lock.Check() }
+
+func (l *wrapLock) LimitPerm(perm fs.FileMode) { l.lock.LimitPerm(perm) }
 
 func (l *wrapLock) Close() error {
 	return l.call(Call{Op: Close, Name: l.name}, l.lock.Close)

@@ -21,11 +21,19 @@ import (
 // Dir returns a store that keeps each object as a file in the directory path. The first Put creates
 // the directory. It should be on another disk than the log, and its file system must support locks.
 // A relative path refers to the working directory at the time of this call.
-func Dir(path string) Store {
+//
+// Only their owner can read the files, whatever the permissions of the directory are. See [SharedDir].
+func Dir(path string) Store { return SharedDir(path, vfs.Private) }
+
+// SharedDir is [Dir] for an archive that other users may read. On Unix, new files get the permissions of the
+// directory, but none beyond perm, such as 0o640. So create the directory first: the one that Put creates is private.
+func SharedDir(path string, perm fs.FileMode) Store {
 	if abs, err := vfs.OS().Abs(path); err == nil && path != "" { // otherwise the first call reports the cause
 		path = abs
 	}
-	return dirOn(vfs.OS(), path)
+	d := dirOn(vfs.OS(), path)
+	d.perm = perm
+	return d
 }
 
 func dirOn(fsys vfs.FS, path string) *dir {
@@ -36,6 +44,7 @@ func dirOn(fsys vfs.FS, path string) *dir {
 type dir struct {
 	fs      vfs.FS
 	path    string
+	perm    fs.FileMode // the most that a new file allows to others than its owner
 	putting chansync.Mutex
 	made    bool // under putting: if the directory is missing now, its disk may be
 }
@@ -53,6 +62,7 @@ func (d *dir) Put(ctx context.Context, name string, data []byte, replaces string
 		return "", err
 	}
 	defer lock.Close() // it has no data
+	lock.LimitPerm(d.perm)
 	_, has, err := d.Get(ctx, name, 0, nil)
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):

@@ -73,6 +73,7 @@ func beginTarget(fsys vfs.FS, dir string) (_ *target, err error) {
 	if err != nil {
 		return nil, err
 	}
+	t.lock.LimitPerm(vfs.Private)
 	if err = mayRestore(t.lock, t.dir); err == nil {
 		err = t.clear()
 	}

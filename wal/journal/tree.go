@@ -119,6 +119,7 @@ type directory struct {
 
 	lock     vfs.LockedDir // nil: it keeps none,
 	id       vfs.FileID    // and this is the id of the file lockName
+	limit    fs.FileMode   // see LimitPerm; 0: none
 	creating chansync.Mutex
 	syncing  int // its part of Journal.mu.syncing, and under that lock
 
@@ -238,6 +239,9 @@ func (d *directory) settled(name string, fn func() error) error {
 	return fn()
 }
 
+// LimitPerm implements [vfs.LockedDir].
+func (d *directory) LimitPerm(perm fs.FileMode) { d.limit = vfs.Private | perm }
+
 // Create implements [vfs.FS]. Only a locked directory gives the file its permissions and its owner.
 func (d *directory) Create(name string) (vfs.File, error) {
 	d.creating.Lock()
@@ -249,6 +253,9 @@ func (d *directory) Create(name string) (vfs.File, error) {
 				return err
 			}
 			defer lock.Close() // it has no data
+		}
+		if d.limit != 0 {
+			lock.LimitPerm(d.limit)
 		}
 		f, err := lock.Create(name)
 		if err != nil {

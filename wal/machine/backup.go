@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/tidemark/tidemark/internal/format/machinefmt"
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/inner"
@@ -134,6 +135,7 @@ func (b *backup) run() error {
 		}
 	}
 	defer d.saving.Unlock()
+	defer owner.CopiesRest(m.log.files(), b.dir)()
 	return m.log.checkpoint(b.dir)
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // Options are the options of [Open]. The zero value and a nil pointer are safe defaults: every
@@ -94,6 +95,7 @@ func open(dir string, o Options) (s *Set, err error) {
 		return nil, err
 	}
 	s.lent = owner.Lend(s.log, fmt.Errorf("streams: %w: append to a Stream, and truncate that", wal.ErrOwned))
+	inner.Of(s.log).ShowMetas(s.streamMetas)
 	if s.readOnly {
 		err = s.reload(false)
 	} else {

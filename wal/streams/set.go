@@ -236,7 +236,8 @@ func (s *Set) Options() Options { return s.options }
 func (s *Set) Log() *wal.Log { return s.lent }
 
 // Checkpoint copies the set to dir, where it may be opened as a set. It is [wal.Log.Checkpoint],
-// with the same promises and errors. The copy has all streams as they were at one moment.
+// with the same promises and errors. The copy has all streams as they were at one moment. If a machine of the
+// set has a store, the error is [wal.ErrOwned]: call the machine's Checkpoint.
 //
 // While a stream has a damaged record that the set has given up, the error is [wal.ErrCorrupt]. An
 // earlier checkpoint then stays as it is, since it may have that record. See Usage.Lost.
@@ -251,6 +252,13 @@ func (s *Set) Checkpoint(dir string) error {
 		return fmt.Errorf("%w. If no stream needs a record there, Set.Rewrite drops that file", err)
 	}
 	return err
+}
+
+func (s *Set) streamMetas() (metas [][]byte) {
+	for _, st := range s.Streams() {
+		metas = append(metas, st.Meta())
+	}
+	return metas
 }
 
 // Close makes all earlier appends durable, and unlocks the directory. It works like

@@ -85,7 +85,7 @@ func backupOf(r *rig, files tree) tree {
 	if r.owner.votes && r.owner.streams != nil { // walctl refuses raft groups, but a snapshot of the file system is safe too
 		return files.plus(files, r.owner.log, copyDir)
 	}
-	out := r.walctl(files, "backup", r.owner.log, copyDir)
+	out := r.walctl(files, "backup", "-log-only", r.owner.log, copyDir)
 	require.Zero(r.t, out.exit, out.text)
 	return out.files
 }

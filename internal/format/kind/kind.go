@@ -8,6 +8,8 @@ package kind
 import (
 	"bytes"
 	"errors"
+	"io"
+	"iter"
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/format/codec"
@@ -38,7 +40,9 @@ type Kind struct {
 	oldest     func(meta []byte) segment.LSN                    // see Oldest; may be nil
 	hasState   func(meta []byte) bool                           // see HasState; may be nil
 	check      func(meta []byte, first, last segment.LSN) error // see Check; may be nil
-	Outside    func(meta []byte) string                         // names what a copy of the log lacks, or returns ""; may be nil
+	outside    func(meta []byte) *Outside                       // see OutsideOf; may be nil
+	InnerMetas func(records iter.Seq[[]byte]) [][]byte          // finds the metas of the streams; may be nil
+	Sidecar    Sidecar                                          // a checkpoint has this file too
 
 	// What a loss means.
 	OnDamage   Policy
@@ -51,6 +55,33 @@ type Kind struct {
 	Consent    string                                 // says how to start the owner after a loss, if it then refuses
 	NewID      string                                 // says what the owner needs if an import has given the log a new id
 	Restore    string                                 // says what to do if no command leaves a log that the owner opens
+}
+
+// Sidecar is wal.Sidecar. If it is zero, the log has none.
+type Sidecar struct {
+	Named  func(meta []byte) (name string, ok bool)
+	Is     func(name string) bool
+	Verify func(name string, r io.Reader) error
+}
+
+// Outside is a part of an owner's state that no copy of the log has.
+type Outside struct {
+	What string // as in "the copy lacks the tables of Pebble"
+	Call string // copies it together with the log
+}
+
+// OutsideOf returns what a copy lacks, given the meta of a log or those of a set's streams. It returns nil if that is nothing.
+func OutsideOf(metas ...[]byte) *Outside {
+	for _, meta := range metas {
+		k := Of(meta)
+		if k.outside == nil {
+			continue
+		}
+		if outside := k.outside(meta); outside != nil {
+			return outside
+		}
+	}
+	return nil
 }
 
 // Policy says what the start of an owner does about damage.

@@ -40,6 +40,7 @@ var Set = &Kind{
 	HasStreams: true,
 	oldest:     func(meta []byte) segment.LSN { return streamop.LostBelow(meta, ^segment.LSN(0)) },
 	check:      checkSet,
+	InnerMetas: streamop.Metas,
 
 	OnDamage: Replays,
 	Loses:    "Any stream may lack records or its newest meta, or have truncated records again. A deleted stream may be back.",
@@ -92,7 +93,7 @@ var Machine = &Kind{
 	oldest:   oldestOfMachine,
 	hasState: func(meta []byte) bool { return oldestOfMachine(meta) != 0 },
 	check:    machinefmt.Check,
-	Outside:  outsideOfMachine,
+	outside:  outsideOfMachine,
 
 	OnDamage: Replays,
 	Restore:  "Restore the machine from a backup or an archive",
@@ -106,11 +107,11 @@ func oldestOfMachine(meta []byte) segment.LSN {
 	return root.Covered + 1
 }
 
-func outsideOfMachine(meta []byte) string {
-	if oldestOfMachine(meta) != 0 {
-		return ""
+func outsideOfMachine(meta []byte) *Outside {
+	if root, err := machinefmt.ParseRoot(meta); err != nil || root.Kind != machinefmt.InStore {
+		return nil
 	}
-	return "the state of the machine's Store: use Machine.Checkpoint"
+	return &Outside{"the state of a machine's Store", "Machine.Checkpoint with a function that copies the Store"}
 }
 
 // Queue is the log of package queue.
@@ -176,13 +177,25 @@ var etcdraft = &Kind{
 	NoAppend:   raftNoAppend,
 	NoTruncate: raftNoTruncate,
 
-	check: raftfile.CheckEntries,
+	check:   raftfile.CheckEntries,
+	outside: outsideOfGroup,
+	Sidecar: Sidecar{raftfile.Named, raftfile.IsName, raftfile.Verify},
 
 	HasVotes: true,
 	Loses:    raftLoses,
 	LostMeta: raftLostMeta,
 	Consent:  raftConsent,
 	Restore:  raftRestore,
+}
+
+// GroupSnapshots is what a copy of a set of etcdraft groups lacks. Only the adapter knows which files belong to one state.
+var GroupSnapshots = &Outside{"the snapshot files of the etcdraft groups", "Groups.Checkpoint"}
+
+func outsideOfGroup(meta []byte) *Outside {
+	if _, named := raftfile.NamedByGroup(meta); named {
+		return GroupSnapshots
+	}
+	return nil
 }
 
 var hashiraft = &Kind{
@@ -214,7 +227,7 @@ var pebblewal = &Kind{
 	NoAppend:   "a line is no batch, and the database would no longer open",
 	NoTruncate: "Pebble may need any batch. DB.Flush frees the space",
 
-	Outside: func([]byte) string { return "the tables of Pebble: use DB.Checkpoint" },
+	outside: func([]byte) *Outside { return &Outside{"the tables of Pebble", "DB.Checkpoint of pebblewal"} },
 
 	OnDamage: Salvages,
 	Consent:  "If pebblewal.Open then returns ErrMismatch, call Attach with Options.LogIsLost.",

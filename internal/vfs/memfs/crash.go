@@ -3,6 +3,7 @@ package memfs
 import (
 	"bytes"
 	"fmt"
+	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -263,6 +264,8 @@ type crashLock struct {
 
 // Check implements [vfs.LockedDir].
 func (l *crashLock) Check() error { return l.lock.Check() }
+
+func (l *crashLock) LimitPerm(fs.FileMode) {}
 
 // Close implements [vfs.LockedDir].
 func (l *crashLock) Close() error { return l.lock.Close() }

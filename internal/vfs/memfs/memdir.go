@@ -106,3 +106,6 @@ func move[T any](all map[string]T, from, to string) {
 		}
 	}
 }
+
+// LimitPerm does nothing, since the files have no permissions.
+func (l *memLock) LimitPerm(fs.FileMode) {}

@@ -18,7 +18,6 @@ package backup
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"maps"
@@ -44,17 +43,13 @@ type Source struct {
 	// Otherwise the segments of an image are durable, and stay as they are until Write returns.
 	Live bool
 
-	Sidecar Sidecar
+	// MayLink allows hard links. Without it the target shares no block with the source.
+	MayLink bool
+
+	Sidecar kind.Sidecar
 	Codec   *codec.Codec // decodes the meta for Sidecar; may be nil
 	Stopped func() error // an error ends Write
 	Logger  *slog.Logger
-}
-
-// Sidecar is wal.Sidecar. If it is zero, the log has none.
-type Sidecar struct {
-	Named  func(meta []byte) (name string, ok bool)
-	Is     func(name string) bool
-	Verify func(name string, r io.Reader) error
 }
 
 // target is the directory of a checkpoint during one Write.
@@ -85,10 +80,20 @@ type image struct {
 // part is a segment of the source.
 type part struct {
 	end     segment.Pin // how much the checkpoint needs of it
+	base    segment.LSN // of its first record
 	opening segment.Opening
 }
 
 func (img *image) last() segment.LSN { return max(img.front.End.Last, img.front.First-1) }
+
+// live returns the parts without those that the source has dropped, and keeps only for an archive.
+func (img *image) live() []part {
+	parts := img.parts
+	for len(parts) > 1 && parts[1].base <= img.front.First {
+		parts = parts[1:]
+	}
+	return parts
+}
 
 // needs reports whether the file with that name is a segment or the sidecar of img.
 func (img *image) needs(name string) bool {
@@ -157,6 +162,10 @@ func (t *target) prepare() (img *image, err error) {
 	}
 	if err := t.compare(img); err != nil {
 		return nil, err
+	}
+	img.parts = img.live() // the others have only served as a proof
+	if len(img.parts) > 0 {
+		img.front.Oldest = img.parts[0].end.ID
 	}
 	t.had = slices.DeleteFunc(t.had, t.removeTemp)
 	if err := t.stageSidecar(img); err != nil { // first, since even the writer cannot keep that file

@@ -129,6 +129,13 @@ func (s *scene) damage(dir, text string) {
 	s.t.Fatalf("no file in %s has %q", dir, text)
 }
 
+// dropAll drops all records, and all segments that the log has so far.
+func (s *scene) dropAll() {
+	s.ok(s.Rotate())
+	s.ok(s.TruncateFront(s.LastLSN() + 1))
+	s.ok(s.Reclaim(s.t.Context()))
+}
+
 func (s *scene) neverSync() {
 	s.ok(s.Close())
 	s.options.Sync = wal.SyncNone
@@ -156,6 +163,30 @@ func TestLossIsRefused(t *testing.T) {
 		"restored, longer":                        restored(true, func(s *scene) { s.fill(20) }),
 		"restored, truncated":                     restored(false, func(s *scene) { s.fill(20); s.ok(s.TruncateFront(8)) }),
 		"restored, and the backup has lost FRONT": restored(false, func(s *scene) { s.ok(s.disk.Remove("copy/FRONT")) }),
+		"restored, and a truncation without its segment": restored(false, func(s *scene) {
+			s.fill(1)
+			s.ok(s.Rotate())
+			s.fill(1)
+			s.ok(s.TruncateBack(6))
+			s.dropAll()
+		}),
+		"restored after a truncation without its segment": func(s *scene) {
+			s.fill(5)
+			s.ok(s.Reset(1))
+			s.fill(5)
+			s.ok(s.Close())
+			older := filesIn(s.t, s.disk, "log")
+			s.open()
+			s.fill(5)
+			s.backUp("copy")
+			s.ok(s.Close())
+			put(s.t, s.disk, "log", older)
+			s.open()
+			for range 3 {
+				s.fill(1)
+				s.dropAll()
+			}
+		},
 		"restored to a sealed segment": func(s *scene) {
 			s.fill(5)
 			_, err := s.Checkpoint("older")
@@ -251,13 +282,32 @@ func TestLossIsRefused(t *testing.T) {
 
 func TestTruncationIsFollowed(t *testing.T) {
 	for name, drop := range map[string]func(s *scene){
-		"back in the last segment":      func(s *scene) { s.ok(s.TruncateBack(9)) },
-		"back to the end of a segment":  func(s *scene) { s.ok(s.TruncateBack(5)) },
-		"back into an older segment":    func(s *scene) { s.ok(s.TruncateBack(2)) },
-		"back to no record":             func(s *scene) { s.ok(s.TruncateBack(0)) },
-		"reset to the first LSN":        func(s *scene) { s.ok(s.Reset(1)) },
-		"reset to an LSN of the backup": func(s *scene) { s.ok(s.Reset(7)) },
-		"front beyond the backup":       func(s *scene) { s.ok(s.Rotate()); s.fill(2); s.ok(s.TruncateFront(12)) },
+		"back in the last segment":          func(s *scene) { s.ok(s.TruncateBack(9)) },
+		"back to the end of a segment":      func(s *scene) { s.ok(s.TruncateBack(5)) },
+		"back into an older segment":        func(s *scene) { s.ok(s.TruncateBack(2)) },
+		"back to no record":                 func(s *scene) { s.ok(s.TruncateBack(0)) },
+		"reset to the first LSN":            func(s *scene) { s.ok(s.Reset(1)) },
+		"reset to an LSN of the backup":     func(s *scene) { s.ok(s.Reset(7)) },
+		"front beyond the backup":           func(s *scene) { s.ok(s.Rotate()); s.fill(2); s.ok(s.TruncateFront(12)) },
+		"back, and its segment is dropped":  func(s *scene) { s.ok(s.TruncateBack(2)); s.fill(1); s.dropAll() },
+		"reset, and its segment is dropped": func(s *scene) { s.ok(s.Reset(1)); s.fill(1); s.dropAll() },
+		"back twice, with restarts between": func(s *scene) {
+			s.ok(s.TruncateBack(2))
+			for range 2 {
+				s.crash((*memfs.State).Oldest, func() {})
+				s.fill(1)
+				s.dropAll()
+			}
+			s.fill(2)
+			s.ok(s.TruncateBack(5))
+		},
+		"reset of a restored log": func(s *scene) {
+			s.restore("copy")
+			s.backUp("copy")
+			s.ok(s.Reset(1))
+			s.fill(1)
+			s.dropAll()
+		},
 		"back to where a run has ended": func(s *scene) {
 			s.crash((*memfs.State).Newest, func() {})
 			s.fill(2)

@@ -21,11 +21,12 @@ import (
 //	TruncateFront  the source begins after the last record of the target
 //	TruncateBack   the last segment that both have still has the target's bytes, after its end. A
 //	               recovery clears those bytes, and an older copy never had them
-//	Reset          the oldest segment of the source began with it
+//	Reset          the oldest segment of the source began with it, or names a dropped one that did.
+//	               That also holds for a TruncateBack whose earlier segments are dropped. No shared
+//	               segment shows a restore then, so both must have the same [segment.Past.History]
 //
 // In each case the next segment of the source must be newer than all of the target. After a
-// TruncateBack or a Reset it must also have [segment.CompatTruncates], since a restored log may skip
-// ids too.
+// TruncateBack or a Reset its opening must also note that, since a restored log may skip ids too.
 
 // foreign returns the error for a target that the source must not replace.
 func foreign(format string, args ...any) error {
@@ -74,7 +75,7 @@ func (t *target) compare(img *image) (err error) {
 		return err
 	case len(img.parts) == 0:
 		return newer(old)
-	case img.parts[0].end.ID > old.End.ID && old.End.Last < max(img.front.First, old.First):
+	case img.live()[0].end.ID > old.End.ID && old.End.Last < max(img.front.First, old.First):
 		return nil
 	}
 	return t.compareSegments(img, old)
@@ -104,7 +105,8 @@ func (t *target) guessFront(log segment.LogID) (old segment.Front, err error) {
 
 // compareSegments goes back from the end of old to the last segment that the source has too.
 func (t *target) compareSegments(img *image, old segment.Front) error {
-	more := false // the segments that the source lacks have a record or a meta
+	var past segment.Past // of old
+	more := false         // the segments that the source lacks have a record or a meta
 	for end := old.End; end.ID >= max(old.Oldest, 1); {
 		if at, found := img.find(end.ID); found {
 			return t.compareShared(img.parts[at:], old, end, more)
@@ -113,9 +115,14 @@ func (t *target) compareSegments(img *image, old segment.Front) error {
 		if err != nil {
 			return err
 		}
+		if end.ID == old.End.ID {
+			past = c.first.Past(end.ID)
+		}
 		more, end = more || c.newest > 0, c.first.Prev
 	}
-	if img.parts[0].truncates(old) { // a Reset, or a TruncateBack and then a TruncateFront
+	oldest := img.live()[0]
+	now := oldest.opening.Past(oldest.end.ID)
+	if now.Truncation > old.End.ID && now.History == past.History { // a Reset, or a TruncateBack and then a TruncateFront
 		return nil
 	}
 	return newer(old)

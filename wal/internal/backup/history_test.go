@@ -56,9 +56,8 @@ type saved struct {
 	view    *view.View // nil: it has no log yet
 	rewinds []rewind   // that its log has had
 
-	// What has happened since the copy was made.
-	lost    bool // the log was restored, or may have lost records
-	dropped bool // TruncateFront may have removed the segment that notes a rewind
+	lost     bool // since the copy was made, the log was restored, or may have lost records
+	restored bool // the log was restored from this copy
 }
 
 type history struct {
@@ -85,7 +84,7 @@ func runHistory(t *testing.T, seed uint64, counts map[string]int) {
 	h.links, h.policy = h.oneIn(2), []wal.SyncPolicy{wal.SyncAlways, wal.SyncNone}[h.rng.IntN(2)]
 	require.NoError(t, h.open())
 	defer func() { _ = h.log.Close() }()
-	changes := []func(){h.write, h.write, h.write, h.write, h.rotate, h.truncateFront, h.truncateBack, h.truncateBack, h.reset,
+	changes := []func(){h.write, h.write, h.write, h.write, h.rotate, h.truncateFront, h.reclaim, h.truncateBack, h.truncateBack, h.reset,
 		h.reopen, h.copyFiles, h.restore, h.restore, h.losePower, h.damageTail}
 	const rounds = 6
 	crashed := h.rng.IntN(rounds)
@@ -158,10 +157,9 @@ func (h *history) someLSN() wal.LSN {
 
 func (h *history) truncateFront() {
 	require.NoError(h.t, h.log.TruncateFront(h.someLSN()+1))
-	for _, s := range h.targets {
-		s.dropped = s.dropped || !slices.Equal(s.rewinds, h.rewinds)
-	}
 }
+
+func (h *history) reclaim() { require.NoError(h.t, h.log.Reclaim(h.t.Context())) }
 
 func (h *history) truncateBack() {
 	if last := h.someLSN(); last < h.log.LastLSN() {
@@ -198,7 +196,8 @@ func (h *history) restore() {
 	require.NoError(h.t, h.open())
 	h.rewinds = from.rewinds
 	h.noteLoss()
-	from.lost, from.dropped = false, false
+	from.lost = false
+	from.restored = true
 }
 
 func (h *history) noteLoss() {
@@ -387,8 +386,8 @@ func (h *history) checkFailure(s *saved, tr trouble, err error, before map[strin
 	switch refused := errors.Is(err, fs.ErrExist) && s.view != nil; {
 	case refused && (s.lost || tr.name == "corrupt"):
 		h.counts["refused"]++
-	case refused && rewound && s.dropped:
-		h.counts["refused: a rewind without a trace"]++
+	case refused && rewound && s.restored:
+		h.counts["refused: a rewind of its restored log"]++
 	default:
 		require.True(h.t, tr.want != nil && errors.Is(err, tr.want), "the backup fails without a reason: %v", err)
 		h.counts[tr.name]++

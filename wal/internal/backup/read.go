@@ -59,18 +59,26 @@ func (t *target) head(f *file, end segment.Pin) (s *segment.File, err error) {
 	return s, s.ReadFirst(f.size)
 }
 
-// readParts returns the segments of the source, oldest first.
+// readParts returns the segments of the source, oldest first. Dropped ones may be missing, since the checkpoint does not
+// need them.
 func (t *target) readParts(front segment.Front) (parts []part, err error) {
+	hasAll := false // parts has all records of the log
 	for end := front.End; end.ID >= front.Oldest && err == nil; {
 		err = t.read(t.src.FS, segment.Path(t.src.Dir, end.ID), func(f *file) error {
 			s, err := t.head(f, end)
-			if err == nil {
-				parts, end = append(parts, part{end, s.First.Opening}), s.First.Prev
+			if err != nil {
+				return err
 			}
-			return err
+			parts = append(parts, part{end, s.First.Base, s.First.Opening})
+			end = s.First.Prev
+			hasAll = hasAll || s.First.Base <= front.First
+			return nil
 		})
 	}
 	slices.Reverse(parts)
+	if hasAll {
+		return parts, t.src.Stopped()
+	}
 	return parts, err
 }
 

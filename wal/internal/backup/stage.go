@@ -21,6 +21,8 @@ import (
 // file that has another name, and the seal proves them durable. A link to another segment would
 // keep the writer from sealing it. If the writer has reused a file meanwhile, the staged one does
 // not verify.
+//
+// A copy is made with reads and writes. io.Copy between two os.Files would let XFS and btrfs share the blocks.
 
 // errNoSidecar says that the source lacks the file that its meta names. A program removes that file
 // once a newer meta names another one.
@@ -152,18 +154,41 @@ func (t *target) verifier(end segment.Pin) func(*file) error {
 	}
 }
 
-// keeps reports whether the target has a sound file with that name.
+// keeps reports whether the target has a sound file with that name, which is no forbidden link.
 func (t *target) keeps(name string, verify func(*file) error) bool {
 	_, had := slices.BinarySearch(t.had, name)
-	return had && t.read(t.lock, t.path(name), verify) == nil
+	return had && (t.mayLink(name) || !t.isLinked(name)) && t.read(t.lock, t.path(name), verify) == nil
 }
 
-// stage links from to the temporary name for name if it may and can. Otherwise it copies size
+// mayLink reports whether the target may share the file with that name. A link has the permissions of the source's file.
+// Those may rely on a private directory.
+func (t *target) mayLink(name string) bool {
+	return t.src.MayLink && !(vfs.IsShared(t.lock, t.dir) && vfs.IsShared(t.src.FS, filepath.Join(t.src.Dir, name)))
+}
+
+// isLinked reports whether the source and the target have the same file under that name.
+func (t *target) isLinked(name string) bool {
+	ours := infoOf(t.lock, t.path(name))
+	return ours.Links > 1 && ours.ID == infoOf(t.src.FS, filepath.Join(t.src.Dir, name)).ID
+}
+
+// infoOf returns the zero value after an error. A caller that needs the file meets that error again.
+func infoOf(fsys vfs.FS, path string) vfs.Info {
+	f, err := fsys.Open(path, vfs.ReadOnly)
+	if err != nil {
+		return vfs.Info{}
+	}
+	defer f.Close() // it was not even read
+	info, _ := f.Stat()
+	return info
+}
+
+// stage links from to the temporary name for name if from is final, and if it may and can. Otherwise it copies size
 // bytes. After nil, the staged file is verified, and its bytes are durable.
-func (t *target) stage(name string, from *file, size int64, mayLink bool, verify func(*file) error) (err error) {
+func (t *target) stage(name string, from *file, size int64, final bool, verify func(*file) error) (err error) {
 	temp := t.temp(name)
 	t.staged[name] = true
-	if mayLink && t.src.FS.Link(from.path, temp) == nil {
+	if final && t.mayLink(name) && t.src.FS.Link(from.path, temp) == nil {
 		t.linked++
 	} else {
 		t.copied++

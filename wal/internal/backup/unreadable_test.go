@@ -109,6 +109,27 @@ func TestBackupGoesOnOnceTheSegmentOfABadPageIsDropped(t *testing.T) {
 	require.NoError(t, err)
 }
 
+func TestBackupTakesNoSegmentThatOnlyAnArchiveKeeps(t *testing.T) {
+	for _, text := range []string{"<1>", "<25>"} { // the first one shares its page with the opening
+		l, disk := paged(t, 1)
+		require.NoError(t, l.Close())
+		l, err := wal.Open("log", &wal.Options{FS: disk.FS(), AwaitArchive: true})
+		require.NoError(t, err)
+		defer l.Close()
+		require.NoError(t, l.TruncateFront(100))
+		badpage.With(t, disk, "log", text).Fail(disk)
+		beside, err := openOn(disk, "log", true)
+		require.NoError(t, err)
+		defer beside.Close()
+		for _, from := range []*wal.Log{l, beside} {
+			require.NoError(t, disk.RemoveAll("copy"))
+			_, err = from.Checkpoint("copy")
+			require.NoError(t, err, "a dropped segment fails the backup")
+			restoresFrom(t, disk, 100)
+		}
+	}
+}
+
 func TestUnreadableSidecarIsNotBlamedOnTheLog(t *testing.T) {
 	l, disk := paged(t, 1)
 	f, err := disk.OpenFile("log/state", os.O_CREATE|os.O_RDWR, 0o600)

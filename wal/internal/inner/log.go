@@ -5,6 +5,7 @@
 //	log.go     the state of the log, and its news
 //	append.go  appends whose caller needs the LSN before it waits
 //	space.go   what the log can free, and the space of files beside it
+//	whole.go   the state outside of the log, which a checkpoint must not leave out
 //	source.go  the log as segments, for a copy; image.go reads them
 package inner
 
@@ -36,6 +37,8 @@ type Log struct {
 	limits intake.Limits
 	holds  *holdsfile.File
 	owned  bool
+
+	whole wholeness
 }
 
 // Parts is what wal.Open makes a Log of. It has either a Viewer or the fields after it.

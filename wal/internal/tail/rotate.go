@@ -40,6 +40,7 @@ func (t *Tail) openSegment(o *Op, handed uint64, drafts []byte) error {
 	if o.truncates() {
 		opening.Compat |= segment.CompatTruncates
 	}
+	opening.SetPast(t.pastOf(h))
 	base := t.written.last + 1
 	if o != nil {
 		base = o.First
@@ -60,6 +61,15 @@ func (t *Tail) openSegment(o *Op, handed uint64, drafts []byte) error {
 	t.grew()
 	t.Events.Rotated(t.newest())
 	return nil
+}
+
+// pastOf returns the past of the next segment, which has the header h.
+func (t *Tail) pastOf(h segment.Header) segment.Past {
+	p := t.past
+	if t.front.Ended || t.compat&segment.CompatGivenUp != 0 { // a backup may have records that this log has lost
+		p.History += max(1, uint16(h.Salt))
+	}
+	return p
 }
 
 // truncates reports whether o, which may be nil, truncates the log.
@@ -115,6 +125,7 @@ func (t *Tail) follow(w *segment.Writer, opening segment.Opening, at int) {
 	t.active = w
 	t.pin = segment.Pin{}
 	t.irregular = opening.Irregular
+	t.past = opening.Past(next.ID)
 }
 
 // nameDelay returns how long FRONT may wait to name the segment that begins now: see nameAfter.

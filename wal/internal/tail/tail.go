@@ -54,6 +54,7 @@ type Tail struct {
 	pin       segment.Pin     // with active nil: where the log ends; zero: the next segment follows none
 	before    segment.Pin     // where the log ended when active began; zero: active begins with a truncation, or follows none
 	irregular uint64          // of the newest segment: see package segment, section 5
+	past      segment.Past    // of the newest segment
 	compat    uint64          // for the next opening: see segment.CompatGivenUp
 	retired   []retired       // oldest first; each can be sealed when it and the next segment are synced
 	unmarked  int64           // where the newest group ends that is no mark; 0: a mark claims it
@@ -109,6 +110,7 @@ func New(c Config, ch *chain.Chain, s *supply.Supply, plan *recovery.Plan, front
 	t.next.Segments = *ch.List()
 	if plan.Last != nil && len(plan.Chain) > 0 {
 		t.irregular = plan.Last.First.Irregular
+		t.past = plan.Last.First.Past(plan.Last.ID)
 		t.needs = plan.Last.Needs
 		t.passed = len(plan.Report.Passed)+len(plan.Report.Unreadable) > 0
 	}

@@ -89,6 +89,9 @@ func (r *restorer) restore(store archive.Store, dir string) (p archive.Point, er
 	if !r.opts.LogOnly {
 		o.Verify = r.needsNoFiles
 	}
+	if !r.opts.LogOnly && r.opts.Rehearse && o.First == 0 { // with First, the operator has a copy of the state
+		o.Verify = r.isWhole
+	}
 	if r.onlyMachine {
 		o.Verify = r.needsOnlyLog
 	}
@@ -172,4 +175,19 @@ func (r *restorer) needsNoFiles(dir string) error {
 		r.opts.Warn("%s. If they are raft groups, they lack their snapshot files", content.UncheckedNote(u.Unknown))
 	}
 	return nil
+}
+
+// isWhole returns an error if the program cannot start from the rehearsed log in dir. A real restore needs no such check:
+// the operator may have the rest, and the program refuses to start without it.
+func (r *restorer) isWhole(dir string) error {
+	rehearsed := r.log
+	rehearsed.Path = dir
+	outside, err := rehearsed.Outside(r.ctx)
+	switch {
+	case err != nil:
+		return content.Unchecked("-rehearse", err)
+	case outside != nil:
+		return fmt.Errorf("the archive lacks %s, so the program cannot start from it alone: to rehearse only the log, pass -log-only", outside.What)
+	}
+	return r.needsNoFiles(dir)
 }

@@ -3,6 +3,7 @@ package archiving
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"math"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 type UploadOptions struct {
 	Archive  archive.Options // its Logger must be set
 	Follow   bool            // go on until the context ends
+	Perm     fs.FileMode     // see archive.SharedDir
 	Progress progress.Display
 	Warn     func(format string, args ...any)
 }
@@ -34,6 +36,9 @@ func Upload(ctx context.Context, log content.Log, where string, o UploadOptions)
 		return s, 0, err
 	}
 	defer end()
+	if !isURL(where) {
+		store = archive.SharedDir(where, o.Perm)
+	}
 	l, err := wal.Open(log.Path, &wal.Options{FS: log.FS, ReadOnly: true, Codec: keyring.AsStored})
 	if err != nil {
 		return s, 0, log.Explain(err)

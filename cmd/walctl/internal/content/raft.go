@@ -1,13 +1,11 @@
 package content
 
 import (
-	"context"
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/format/raftfile"
 	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/recovery"
-	"github.com/tidemark/tidemark/wal/streams"
 )
 
 // RaftUse is what a directory shows of etcdraft.
@@ -43,23 +41,8 @@ func (l Log) RaftUse() (u RaftUse) {
 	return u
 }
 
-// HasGroupSnapshots reports whether the log is a set of etcdraft groups with snapshot files. Only the
-// adapter knows which of them belong to one state of the set.
-func (l Log) HasGroupSnapshots(ctx context.Context) bool {
+// hasGroupFiles reports whether the directory has snapshot files of etcdraft groups. That needs no key.
+func (l Log) hasGroupFiles() bool {
 	names, _ := l.FS.List(l.Path) // the command reports that error when it reads the log
-	if slices.ContainsFunc(names, raftfile.IsGroupName) {
-		return l.IsSet(ctx, nil)
-	}
-	if !l.IsSet(ctx, nil) {
-		return false
-	}
-	set, err := l.ReadSet() // the files may be missing
-	if err != nil {
-		return false
-	}
-	defer set.Close()
-	return slices.ContainsFunc(set.Streams(), func(st *streams.Stream) bool {
-		_, named := raftfile.NamedByGroup(st.Meta())
-		return named
-	})
+	return slices.ContainsFunc(names, raftfile.IsGroupName)
 }

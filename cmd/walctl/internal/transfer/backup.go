@@ -14,9 +14,9 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/repair"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/raftfile"
 	"github.com/tidemark/tidemark/internal/format/streamop"
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -30,7 +30,6 @@ type BackedUp struct {
 	First    segment.LSN `json:"first" doc:"first LSN, or the next one if there is no record"`
 	Last     segment.LSN `json:"last" doc:"last LSN; first less one if there is no record"`
 	Segments int         `json:"segments" doc:"segments in the backup"`
-	Linked   int         `json:"linked" doc:"segments that this run has linked"`
 	Copied   int         `json:"copied" doc:"segments that this run has copied"`
 	Bytes    int64       `json:"bytes" doc:"bytes that this run has copied"`
 
@@ -46,14 +45,13 @@ type backup struct {
 
 	bar    *progress.Bar
 	done   BackedUp
-	before wal.Report      // of the log, before the copy
-	byCopy map[string]bool // for each temporary file: it was copied, not linked
+	before wal.Report // of the log, before the copy
 }
 
 // Backup makes the directory out an exact copy of the log, or brings an earlier backup there up to date. The copy
 // is durable when Backup returns nil. base is the file system of the log, without its journal.
 func Backup(ctx context.Context, log content.Log, out string, base vfs.FS, show progress.Display) (BackedUp, error) {
-	b := &backup{ctx: ctx, log: log, out: out, base: base, byCopy: map[string]bool{}}
+	b := &backup{ctx: ctx, log: log, out: out, base: base}
 	err := b.run(show)
 	return b.done, err
 }
@@ -95,11 +93,13 @@ func (b *backup) run(show progress.Display) error {
 
 func (b *backup) copy() (last segment.LSN, err error) {
 	fsys := vfs.Wrap(locksOn{b.log.FS, b.base}, b.watchCall)
-	l, err := wal.Open(b.log.Path, &wal.Options{FS: fsys, ReadOnly: true, Codec: keyring.AsStored})
+	o := wal.Options{FS: fsys, ReadOnly: true, Codec: keyring.AsStored}
+	owner.Grant(&o, owner.Tool) // so the checkpoint has no links
+	l, err := wal.Open(b.log.Path, &o)
 	if err != nil {
 		return 0, err
 	}
-	last, err = l.CheckpointWith(b.out, wal.Sidecar{Named: raftfile.Named, Is: raftfile.IsName, Verify: raftfile.Verify})
+	last, err = l.Checkpoint(b.out)
 	b.before = l.Recovery()
 	return last, errors.Join(err, l.Close())
 }
@@ -125,9 +125,6 @@ func (b *backup) nameLeftOut(last segment.LSN, meta []byte) {
 	if r := plan.Report; r.Last == last && r.LostTo > last && r.LostTo == b.before.LostTo { // a write would have ended meanwhile
 		b.warn("the end of %s does not verify, so the backup lacks %s: see \"walctl verify\"", b.log.Path, words.Span(last+1, r.LostTo))
 	}
-	if outside := kind.Of(meta).Outside; outside != nil && outside(meta) != "" {
-		b.warn("the backup lacks %s", outside(meta))
-	}
 	_, isNode := raftfile.Named(meta)
 	for _, name := range plan.Report.Strays {
 		isSnapshot := isNode && raftfile.IsName(strings.TrimSuffix(name, segment.TempExt))
@@ -152,22 +149,12 @@ func (b *backup) watchCall(c vfs.Call, do func(int) (int, error)) (int, error) {
 	if err != nil || strings.HasPrefix(name, segment.FrontName) {
 		return n, err
 	}
-	switch c.Op {
-	case vfs.Create:
-		b.byCopy[name] = true
-	case vfs.Link:
-		b.byCopy[filepath.Base(c.To)] = false
-	case vfs.WriteAt:
+	switch {
+	case c.Op == vfs.WriteAt:
 		b.done.Bytes += int64(n)
 		b.bar.At(b.done.Bytes)
-	case vfs.Rename:
-		switch {
-		case filepath.Ext(c.To) != segment.Ext:
-		case b.byCopy[name]:
-			b.done.Copied++
-		default:
-			b.done.Linked++
-		}
+	case c.Op == vfs.Rename && filepath.Ext(c.To) == segment.Ext:
+		b.done.Copied++
 	}
 	return n, nil
 }

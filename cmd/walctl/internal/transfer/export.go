@@ -26,7 +26,6 @@ type Saved struct {
 	Bytes   int64       // of their data
 	First   segment.LSN // of the first record; 0: there is none
 	Next    segment.LSN // the LSN at which the stream ends
-	IsSet   bool        // the last meta is that of a set of streams
 
 	// Only from Recover.
 	Gaps        []recovery.Piece
@@ -90,7 +89,6 @@ func (s *saver) save(show progress.Display) (Saved, error) {
 	if err := s.ctx.Err(); err != nil { // what could not be read after that is not lost
 		return Saved{}, err
 	}
-	s.saved.IsSet = kind.Of(s.visible).HasStreams
 	return s.saved, s.stream.End(s.saved.Next)
 }
 

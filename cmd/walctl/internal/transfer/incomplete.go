@@ -10,13 +10,9 @@ import (
 	"github.com/tidemark/tidemark/wal/streams"
 )
 
-// refuseIncompleteSet returns an error if a copy of a set would lack snapshot files or live records.
+// refuseIncompleteSet returns an error if a copy of a set would lack live records.
 // The root names lost records too, which needs no key. But that of an older release does not.
 func refuseIncompleteSet(ctx context.Context, command string, log content.Log) error {
-	if log.HasGroupSnapshots(ctx) {
-		return fmt.Errorf("%s: %s is a set of etcdraft groups, and a copy would lack their snapshot files: "+
-			"let the program call Groups.Checkpoint, or stop it and copy the directory", command, log.Path)
-	}
 	if !log.IsSet(ctx, nil) {
 		return nil
 	}

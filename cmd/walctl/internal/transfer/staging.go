@@ -51,6 +51,7 @@ func openStaging(ctx context.Context, fsys vfs.FS, dir string) (*staging, error)
 	if err != nil {
 		return nil, err
 	}
+	s.lock.LimitPerm(vfs.Private)
 	s.clear() // an earlier run was killed
 	if err := s.checkEmpty(ctx); err != nil {
 		return nil, errors.Join(err, s.lock.Close())
@@ -179,7 +180,7 @@ func removeAll(fsys vfs.FS, dir string) {
 // newbornName is the name that a new file has in dir, until it moves to temp.
 const newbornName = ".import-new"
 
-// create creates a file in temp. A file gets its owner, group and mode from the locked directory in
+// create creates a file in temp. A file gets its owner and group from the locked directory in
 // which it is created. So create creates it in dir, as Open would, and then moves it.
 func (s *staging) create(path string) (vfs.File, error) {
 	s.creating.Lock()

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -57,6 +58,8 @@ func (v *Result) Verdict() (verdict Verdict, why string) {
 		return Torn, "a crash interrupted a write, and no acknowledged record is lost"
 	case len(v.Repairs) > 0, r.FrontDamaged:
 		return Degraded, "all records are whole, but a second copy of something is damaged"
+	case v.outside != nil && v.outside != kind.GroupSnapshots: // verify has checked those
+		return Sound, "the log is not damaged, but it is no whole backup without " + v.outside.What + ", which verify cannot check"
 	}
 	return Sound, "nothing is damaged"
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/draft"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
+	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/queuefmt"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -47,6 +48,8 @@ type Result struct {
 	snapshot    *content.SnapshotError // nil: the meta names no snapshot file, or a sound one
 	ownerRemedy string                 // for OwnerErr
 	unchecked   error                  // why the streams of a set were not checked; nil: they were, or it is no set
+
+	outside *kind.Outside // what the log lacks, if it is a copy; nil: nothing that verify can see
 
 	hidesRecords bool // see [HidesRecords]
 }
@@ -134,6 +137,9 @@ func (v *Result) examine(ctx context.Context) error {
 	}
 	if v.IsDamaged() {
 		return ctx.Err()
+	}
+	if v.Plan.Front.Ended {
+		v.outside, _ = v.log.Outside(ctx) // unchecked has that error
 	}
 	v.ownerRemedy, v.OwnerErr = v.log.OwnerFinding(ctx, v.Plan)
 	err = content.CheckSnapshot(v.cfg, v.Plan)

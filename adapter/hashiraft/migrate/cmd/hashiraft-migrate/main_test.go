@@ -28,6 +28,7 @@ func TestCommand(t *testing.T) {
 	}
 	says("-h", 0, "usage:", "-uint64 key")
 	says("raft.db", 2, "usage:")
+	says("-base= raft.db log", 2, "give it a value")
 	says("raft.db log", 1, "open raft.db")
 
 	old, err := raftboltdb.NewBoltStore("raft.db")
