@@ -130,6 +130,7 @@
 // [ErrLocked]. With Options.ReadOnly a log takes no lock and works beside the writer, also from
 // other processes. Its records up to [Log.DurableLSN] are durable. The writer may still be syncing
 // those after it, and a power loss may take them. The log then gives their LSNs to other records.
+// So Follow and [Reader.Wait] stop at DurableLSN, while Read and Records go on to LastLSN.
 // If another user must read the log, create the directory with the right permissions before the
 // first Open. The files get the same ones, or Options.FilePerm. If root opens a log, new files
 // belong to the owner of the directory.

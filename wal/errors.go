@@ -58,7 +58,7 @@ var (
 	// ErrLocked: another Log has the directory open for writing, in this process or another.
 	ErrLocked = errors.New("wal: the log is open elsewhere")
 
-	// ErrOwned: the log belongs to a set of streams, a journal, a machine or a queue, or the stream belongs
+	// ErrOwned: the log belongs to a set of streams, a journal, a machine, a queue or an adapter, or the stream belongs
 	// to a machine. Only the owner may write to it. The text names the right call. Nothing has changed.
 	ErrOwned = errors.New("the log has another owner")
 

@@ -337,7 +337,7 @@ func TestReadGoesOnWhenTheDirectoryIsBackSoon(t *testing.T) {
 // TestFollowEndsAtDamage once it has delivered all that is before it.
 func TestFollowEndsAtDamage(t *testing.T) {
 	for _, mode := range []RecoveryMode{Strict, PointInTime} {
-		bubble(t, Options{}, func(t *testing.T, l *testLog) {
+		bubble(t, Options{ShowUnsynced: true}, func(t *testing.T, l *testLog) {
 			l.fill(5)
 			l.opts.Recovery = mode
 			v := l.view()

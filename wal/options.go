@@ -161,9 +161,17 @@ type Options struct {
 	// locks the log for writing.
 	//
 	// The writer cannot wake a read-only log, so that log polls. Read and LastLSN see a new record
-	// after 1 ms. Follow and Reader.Wait look every 50 ms. Appends, truncations and Hold return
-	// ErrReadOnly.
+	// after 1 ms. Follow and Reader.Wait look every 50 ms, and stop at DurableLSN. Appends, truncations
+	// and Hold return ErrReadOnly.
 	ReadOnly bool
+
+	// ShowUnsynced lets Follow and Reader.Wait of a read-only log go on to LastLSN. They then get records
+	// that a power loss may still take, and whose LSNs other records may get.
+	//
+	// By default they wait until the files prove a record durable. The proof comes with the writer's first append
+	// after the sync, or after 100 ms without one. Below a journal it may wait for a checkpoint, usually for a second.
+	// If the writer is killed, the proof for its last records comes with its next Open.
+	ShowUnsynced bool
 
 	// Recovery decides how much Open verifies, and what it does about damage. The default is
 	// Strict: Open recovers from any crash, and returns an error if it finds durable data damaged.

@@ -115,7 +115,9 @@ func TestFollowerNeverStandsStillAtDamage(t *testing.T) {
 			for _, sound := range []int{0, 5} { // new records before the damage
 				t.Run(fmt.Sprint(policy, "/", name, "/", sound), func(t *testing.T) {
 					bubble(t, Options{Sync: policy}, func(t *testing.T, l *testLog) {
-						v := l.fill(10).view()
+						careful := l.fill(10).view()
+						l.opts.ShowUnsynced = true
+						v := l.view()
 						end := l.fill(sound).Segments()[0].Size
 						l.fill(30)
 						change(t, l.fs, segment1, end, strings.Repeat(with, 512))
@@ -124,6 +126,7 @@ func TestFollowerNeverStandsStillAtDamage(t *testing.T) {
 						require.Equal(t, LSN(10+sound), last)
 						require.Equal(t, last+1, damageOf(t, err).LSN)
 						require.ErrorIs(t, v.Err(), ErrCorrupt)
+						require.ErrorIs(t, second(followed(careful)), ErrCorrupt, "the damage hides a proof")
 					})
 				})
 			}
@@ -133,7 +136,7 @@ func TestFollowerNeverStandsStillAtDamage(t *testing.T) {
 
 // TestFollowerMeetsADamagedOpening of a segment that only FRONT names.
 func TestFollowerMeetsADamagedOpening(t *testing.T) {
-	bubble(t, Options{}, func(t *testing.T, l *testLog) {
+	bubble(t, Options{ShowUnsynced: true}, func(t *testing.T, l *testLog) {
 		v := l.fill(10).view()
 		require.NoError(t, l.fs.Link(segment1, "backup")) // so the writer leaves the file as it is
 		l.truncateBack(9)

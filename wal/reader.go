@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // Reader reads the visible records in order:
@@ -45,6 +46,8 @@ type Reader struct {
 	before segmentName    // had the record before the LSN of the last Seek; none: unknown
 	of     *chain.Segment // has rec; nil: no record was read since Seek
 	moved  bool           // another log may have taken the place of the log since rec was read
+
+	onlyDurable bool // the reader follows a read-only log, and stops at DurableLSN
 
 	// An index only hints at the place of a record, and may be wrong.
 	hinted bool          // scan began where an index says, and has not found a record yet
@@ -256,7 +259,7 @@ func (r *Reader) hasNext() bool {
 	if r.moved && !r.stays() {
 		return false
 	}
-	if r.next <= l.chain.Last.Load() {
+	if r.next <= l.chain.Last.Load() && (!r.onlyDurable || r.next <= l.chain.Durable.Load()) {
 		return true
 	}
 	if l.isClosed() {
@@ -362,6 +365,9 @@ func (r *Reader) Err() error { return r.err }
 // Wait waits until there is a next record, and then returns nil. The errors are those of ctx and of
 // [Reader.Next]. If the log has failed, and the reader has read all visible records, the error is
 // [ErrFailed]. If a read-only log cannot be read, the error is that of [Log.Err].
+//
+// In a read-only log, Wait makes the reader a follower. From then on Wait and Next stop at [Log.DurableLSN], unless
+// Options.ShowUnsynced is set. So a follower calls Wait before its first Next.
 func (r *Reader) Wait(ctx context.Context) error {
 	for {
 		if r.err != nil {
@@ -370,6 +376,7 @@ func (r *Reader) Wait(ctx context.Context) error {
 		if r.log == nil {
 			return ErrClosed
 		}
+		r.becomeFollower(ctx)
 		news := r.log.chain.News.Arm()
 		r.log.look()
 		if r.ready() {
@@ -385,6 +392,10 @@ func (r *Reader) Wait(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+func (r *Reader) becomeFollower(ctx context.Context) {
+	r.onlyDurable = inner.Of(r.log).FollowsOnlyDurable(ctx)
 }
 
 // Close ends the reader. Further calls do nothing. It always returns nil.
@@ -422,9 +433,14 @@ func (l *Log) Records(from LSN) iter.Seq2[Record, error] {
 
 // Follow is like [Log.Records], and waits for new records at the end of the log. The loop ends with
 // an error: that of ctx, or one of [Log.NewReader], [Reader.Next] or [Reader.Wait].
+//
+// In a read-only log, Follow yields only durable records: see Options.ShowUnsynced.
 func (l *Log) Follow(ctx context.Context, from LSN) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		r, err := l.NewReader(from)
+		if err == nil {
+			r.becomeFollower(ctx)
+		}
 		for err == nil {
 			for err == nil && r.Next() {
 				if !yield(r.rec, nil) {
@@ -440,15 +456,11 @@ func (l *Log) Follow(ctx context.Context, from LSN) iter.Seq2[Record, error] {
 	}
 }
 
-// followEvery is how often a read-only log looks for new records while a reader waits. The process
-// that writes them cannot wake it.
-const followEvery = 50 * time.Millisecond
-
 // awaitNews returns when the log may have changed, or the error of ctx.
 func (l *Log) awaitNews(ctx context.Context, news <-chan struct{}) error {
 	var tick <-chan time.Time
 	if l.viewer != nil {
-		timer := time.NewTimer(followEvery)
+		timer := time.NewTimer(inner.FollowEvery)
 		defer timer.Stop()
 		tick = timer.C
 	}

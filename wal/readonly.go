@@ -33,7 +33,8 @@ func newViewed(dir string, o Options) (l *Log, plan *recovery.Plan, err error) {
 	l = newLog(dir, o)
 	cfg := recovery.Config{FS: o.FS, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN, PassDamage: o.PassDamage, Partial: true}
 	l.viewer, plan, err = viewer.New(cfg, l.chain, l.codec, l.logger)
-	l.handle = owner.NewHandle(inner.New(inner.Parts{FS: l.fs, Dir: dir, Codec: l.codec, Chain: l.chain, Viewer: l.viewer}), ErrReadOnly)
+	l.handle = owner.NewHandle(inner.New(inner.Parts{FS: l.fs, Dir: dir, Codec: l.codec, Chain: l.chain,
+		Viewer: l.viewer, ShowsUnsynced: o.ShowUnsynced}), ErrReadOnly)
 	return l, plan, err
 }
 

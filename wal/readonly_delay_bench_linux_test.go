@@ -17,7 +17,7 @@ func BenchmarkReadOnlyDelay(b *testing.B) {
 	dir := filepath.Join(b.TempDir(), "log")
 	writer := openIn(b, dir, wal.Options{})
 	appendTo(b, writer, 1, 256)
-	reader := openIn(b, dir, wal.Options{ReadOnly: true})
+	reader := openIn(b, dir, wal.Options{ReadOnly: true, ShowUnsynced: true})
 	seen := make(chan time.Time, 1)
 	go func() {
 		for _, err := range reader.Follow(b.Context(), 2) {

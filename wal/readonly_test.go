@@ -136,7 +136,7 @@ func TestReadOnlyDurableIsWhatWatermarksProve(t *testing.T) {
 }
 
 func TestReadOnlyFollowLooksEvery50Milliseconds(t *testing.T) {
-	bubble(t, Options{SegmentSize: small}, func(t *testing.T, l *testLog) {
+	bubble(t, Options{SegmentSize: small, ShowUnsynced: true}, func(t *testing.T, l *testLog) {
 		l.fill(2)
 		v := l.view()
 		stop, cancel := context.WithCancel(ctx)

@@ -33,9 +33,10 @@ its start, which may take a while. If a whole segment is missing, records that w
 truncated may be back.
 
 With -follow, dump waits for new records, until you press Ctrl-C. It begins with the
-last 10 records, unless -from or -last says otherwise. It prints a record as soon as
-the log has written it, so a power loss may still take the record. If the log's
-program truncates records, dump says so and goes on.
+last 10 records, unless -from or -last says otherwise. It prints a record once the
+files prove it durable. With -unsynced it prints a record as soon as the log has
+written it, although a power loss may still take the record. If the log's program
+truncates records, dump says so and goes on.
 
 -raw prints only the data of the records, each with a newline after it, or with a
 zero byte if you add -0. Everything else goes to the standard error. To get the exact
@@ -91,6 +92,7 @@ the error and a summary of the rest.`,
 		flags.IntVar(&d.left, "n", -1, "print at most `N` records; -1 means all")
 		flags.Uint64Var(&d.last, "last", 0, "start `N` records before the end")
 		flags.BoolVar(&d.follow, "follow", false, "wait for new records")
+		flags.BoolVar(&d.unsynced, "unsynced", false, "with -follow: also print records that a power loss may still take")
 		flags.BoolVar(&d.hex, "x", false, "print all data in hexadecimal, not only the first 64 bytes")
 		flags.BoolVar(&d.raw, "raw", false, "print only the data of the records, each with a newline")
 		flags.BoolVar(&d.zero, "0", false, "with -raw: a zero byte instead of the newline")
@@ -100,6 +102,7 @@ the error and a summary of the rest.`,
 		return func(args []string) (int, error) {
 			d.out = t.out
 			d.log = t.log(args[0])
+			d.log.ShowUnsynced = d.unsynced
 			return d.run(t.ctx)
 		}
 	},
@@ -115,6 +118,7 @@ type dumper struct {
 	left     int         // records still to print; negative: all
 	last     uint64
 	follow   bool
+	unsynced bool
 	hex      bool
 	raw      bool
 	zero     bool
@@ -224,6 +228,11 @@ func (d *dumper) dumpSegments(ctx context.Context, s *logdir.Survey) (exit int, 
 		d.hasItems = d.log.IsQueue(ctx, s.Plan)
 	}
 	o := logdir.ReadOptions{From: d.from, Follow: d.follow, Rescue: !d.follow && !s.Single, OnIdle: d.flush}
+	if d.follow && !d.unsynced {
+		end := d.log.DurableEnd()
+		defer end.Close()
+		o.Durable = end.LSN
+	}
 	return d.records(ctx, s.Pieces(ctx, o))
 }
 

@@ -27,6 +27,7 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
 )
 
 // output collects what a command prints while it runs.
@@ -65,7 +66,7 @@ func TestFollowShowsWhatTheLogDoes(t *testing.T) {
 		}
 		out, stop := following(fsys, "dump -follow log")
 		said := func() string {
-			time.Sleep(3 * logdir.FollowEvery) // in the bubble: takes no time
+			time.Sleep(5 * logdir.FollowEvery) // in the bubble: takes no time
 			defer out.text.Reset()
 			return out.String()
 		}
@@ -85,6 +86,44 @@ func TestFollowShowsWhatTheLogDoes(t *testing.T) {
 		require.Equal(t, exitInterrupted, stop())
 		require.Equal(t, "walctl: interrupted\n", said())
 	})
+}
+
+func TestFollowPrintsOnlyDurableRecordsUnlessAsked(t *testing.T) {
+	for _, stream := range []string{"", "-stream a "} {
+		synctest.Test(t, func(t *testing.T) {
+			o := wal.Options{FS: memfs.NewMem(), Sync: wal.SyncNone}
+			var writer interface {
+				Sync() error
+				Close() error
+			}
+			if stream == "" {
+				l := must(wal.Open(dir, &o))
+				appendAll(t, l, "one")
+				require.NoError(t, l.Rotate())
+				appendAll(t, l, "two")
+				writer = l
+			} else {
+				set := must(streams.Open(dir, &streams.Options{Log: o}))
+				st := must(set.Create("a", 1))
+				must(st.Append([]byte("one")))
+				require.NoError(t, set.Sync())
+				must(st.Append([]byte("two")))
+				writer = set
+			}
+			defer writer.Close()
+			careful, stopCareful := following(o.FS, "dump -follow -raw "+stream+dir)
+			defer stopCareful()
+			hasty, stopHasty := following(o.FS, "dump -follow -raw -unsynced "+stream+dir)
+			defer stopHasty()
+			time.Sleep(time.Minute)
+			require.Equal(t, "one\n", careful.String())
+			require.Equal(t, "one\ntwo\n", hasty.String())
+
+			require.NoError(t, writer.Sync())
+			time.Sleep(time.Second)
+			require.Equal(t, "one\ntwo\n", careful.String())
+		})
+	}
 }
 
 // A reader lists the files, and then reads them one by one. If the writer cuts the log in between, the
@@ -114,7 +153,7 @@ func TestFollowTakesNoTruncationForDamage(t *testing.T) {
 			defer l.Close()
 			time.Sleep(3 * logdir.FollowEvery)
 			appendAll(t, l, "instead")
-			time.Sleep(3 * logdir.FollowEvery)
+			time.Sleep(5 * logdir.FollowEvery)
 			f := follower{records: map[wal.LSN]string{}}
 			f.read(t, out.String())
 			require.Len(t, f.records, int(last+1))

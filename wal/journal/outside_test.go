@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"context"
 	"errors"
 	"path/filepath"
 	"strings"
@@ -122,5 +123,28 @@ func TestOutsideLooksAgainAtALogThatWasEmpty(t *testing.T) {
 		r.stop()
 		r.disk.Heal()
 		r.requireRecords(r.plain(outside.FS(), logDir(1)), "b")
+	})
+}
+
+func TestFollowerGetsTheLastRecordOfAnIdleLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := always(t)
+		log := r.fill(1, "one", "two")
+		view, err := wal.Open(logDir(1), &wal.Options{FS: r.disk.FS(), ReadOnly: true})
+		require.NoError(t, err)
+		defer view.Close()
+		for _, pause := range []time.Duration{0, minPause - 50*time.Millisecond, time.Hour} {
+			time.Sleep(pause)
+			lsn, err := log.Append([]byte("more"))
+			require.NoError(t, err)
+			ctx, cancel := context.WithTimeout(t.Context(), minPause+200*time.Millisecond)
+			for record, err := range view.Follow(ctx, 1) {
+				require.NoError(t, err, "after a pause of %v", pause)
+				if record.LSN == lsn {
+					break
+				}
+			}
+			cancel()
+		}
 	})
 }

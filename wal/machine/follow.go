@@ -114,7 +114,9 @@ func (m *Machine[S, R]) applyNewRecords(ctx context.Context) error {
 	if first, _ := m.log.Bounds(); first < next {
 		from-- // a reader notices a restore only if it has read a record
 	}
-	durable := m.durableLSN()
+	if m.opts.ShowUnsynced {
+		ctx = inner.ShowUnsynced(ctx)
+	}
 	var batch []wal.Record
 	for r, err := range m.log.Follow(ctx, from) {
 		if err != nil {
@@ -122,12 +124,6 @@ func (m *Machine[S, R]) applyNewRecords(ctx context.Context) error {
 		}
 		if r.LSN < next {
 			continue
-		}
-		if r.LSN > durable {
-			durable, err = m.awaitDurable(ctx, r)
-			if err != nil {
-				return err
-			}
 		}
 		if r.More {
 			r.Data = bytes.Clone(r.Data)
@@ -143,28 +139,6 @@ func (m *Machine[S, R]) applyNewRecords(ctx context.Context) error {
 		batch = batch[:0]
 	}
 	return wal.ErrClosed
-}
-
-// awaitDurable returns the durable LSN once r is durable. If another record has taken its place, the error is wal.ErrRewound.
-func (m *core) awaitDurable(ctx context.Context, r wal.Record) (wal.LSN, error) {
-	for {
-		durable := m.durableLSN()
-		data, err := m.log.Read(r.LSN, nil)
-		switch {
-		case err != nil:
-			return 0, err
-		case !bytes.Equal(data, r.Data):
-			return 0, wal.ErrRewound
-		case durable >= r.LSN:
-			return durable, nil
-		}
-		if err := m.hiddenEnd(); err != nil { // the proof may never show
-			return 0, err
-		}
-		if err := sleep(ctx, pollEvery); err != nil {
-			return 0, err
-		}
-	}
 }
 
 func (m *Machine[S, R]) applyBatch(batch []wal.Record) error {

@@ -86,6 +86,7 @@ func (o Options) withDefaults() (Options, error) {
 		o.Log.MustExist = own.MustExist
 		o.Log.Logger = cmp.Or(own.Logger, o.Log.Logger)
 	}
+	o.ShowUnsynced = o.ShowUnsynced || o.Log.ShowUnsynced
 	o.Log.FirstLSN = cmp.Or(o.Log.FirstLSN, 1)
 	o.ChunkSize = cmp.Or(o.ChunkSize, defaultChunkSize)
 	if min(o.ChunkSize, o.Log.MaxRecordSize) < leastChunkSize {

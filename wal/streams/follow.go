@@ -5,13 +5,17 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"time"
 
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // Follow is like [Stream.Records], and waits for new records at the end of the stream. Appends to
 // other streams do not wake it. The loop ends with an error: that of ctx, one of Records, or
 // [wal.ErrFailed] once it has read all visible records of a set that has failed.
+//
+// In a read-only set, Follow stops at [Stream.DurableLSN], unless Options.Log.ShowUnsynced is set.
 func (st *Stream) Follow(ctx context.Context, from LSN) iter.Seq2[wal.Record, error] {
 	return func(yield func(wal.Record, error) bool) {
 		r, _, err := st.newReader(from)
@@ -20,6 +24,7 @@ func (st *Stream) Follow(ctx context.Context, from LSN) iter.Seq2[wal.Record, er
 			return
 		}
 		defer r.close()
+		r.onlyDurable = inner.Of(st.set.log).FollowsOnlyDurable(ctx)
 		w := st.set.watch(r)
 		defer w.leave()
 		for lsn := from; err == nil; {
@@ -40,28 +45,37 @@ func (st *Stream) Follow(ctx context.Context, from LSN) iter.Seq2[wal.Record, er
 	}
 }
 
-// wait returns nil once the stream has record lsn.
+// wait returns nil once the stream has record lsn, and r may read it.
 func (r *reader) wait(ctx context.Context, lsn LSN, w *watcher) error {
 	st := r.stream
 	for {
 		ended := context.Cause(w.ctx)
 		st.set.lock()
 		err, has := st.reaches(lsn, r), lsn < st.next()
+		unproved := r.lacksProof(lsn)
 		st.set.mu.Unlock()
-		if err == nil && has {
+		if err == nil && has && (!unproved || lsn <= st.DurableLSN()) {
 			return nil
 		}
 		if err = cmp.Or(err, ended); err != nil {
 			return st.fail(err)
 		}
+		var lookAgain <-chan time.Time
+		if has { // the proof is no op, so it wakes no loop
+			lookAgain = time.After(inner.FollowEvery)
+		}
 		select {
 		case <-r.news:
+		case <-lookAgain:
 		case <-w.ctx.Done():
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
+
+// lacksProof reports whether r must not read record lsn before the stream knows it to be durable. Requires mu.
+func (r *reader) lacksProof(lsn LSN) bool { return r.onlyDurable && lsn > r.stream.proof.durable }
 
 // wake wakes the loops that follow st. Requires mu.
 func (st *Stream) wake() {
@@ -90,8 +104,8 @@ func (s *Set) watch(r *reader) *watcher {
 	w := s.mu.watcher
 	if w == nil || w.ctx.Err() != nil {
 		w = &watcher{set: s}
-		w.ctx, w.end = context.WithCancelCause(context.Background())
-		if s.mu.watcher = w; !s.closed.Load() { // otherwise the loop ends before it waits
+		w.ctx, w.end = context.WithCancelCause(inner.ShowUnsynced(context.Background())) // each loop decides for itself
+		if s.mu.watcher = w; !s.closed.Load() {                                          // otherwise the loop ends before it waits
 			s.watchers.Go(func() { w.end(w.run()) })
 		}
 	}

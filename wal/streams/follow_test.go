@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -35,10 +36,16 @@ func follow(ctx context.Context, st *Stream, from LSN) *follower {
 	return f
 }
 
+// untilProved lets an idle writer prove its records durable, and the followers of a read-only set notice that.
+func untilProved() {
+	time.Sleep(200 * time.Millisecond)
+	synctest.Wait()
+}
+
 // has checks the records that f has read, and its error. nil: it still waits.
 func (f *follower) has(t *testing.T, text string, err error) {
 	t.Helper()
-	later()
+	untilProved()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	require.ErrorIs(t, f.err, err)
@@ -68,6 +75,7 @@ func TestFollowGoesOnOrEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, w *world) {
 				st := w.add("a", "1", "2")
+				untilProved()
 				sets := []*world{w, w.viewer()}
 				loops := []*follower{follow(t.Context(), st, 1), follow(t.Context(), sets[1].add("a"), 1)}
 				w.ok(c.do(w, st))
@@ -82,6 +90,7 @@ func TestFollowGoesOnOrEnds(t *testing.T) {
 func TestCloseEndsFollow(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.add("a", "1")
+		untilProved()
 		for _, set := range []*world{w.viewer(), w} {
 			st := set.add("a")
 			f := follow(never, st, 1)
@@ -108,6 +117,7 @@ func TestFollowOfAReadOnlySetEndsAfterARestore(t *testing.T) {
 		w.add("a", "1")
 		w.ok(w.Checkpoint("copy"))
 		w.add("a", "2")
+		untilProved()
 		v := w.viewer()
 		f := follow(never, v.add("a"), 1)
 		w.replaceBy("copy")
@@ -139,5 +149,30 @@ func TestFollowersComeAndGo(t *testing.T) {
 			}
 			w.watchers.Wait() // no goroutine waits for the log
 		}
+	})
+}
+
+func TestFollowerOfAReadOnlySetGetsOnlyDurableRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, wal.Options{})
+		st := w.add("a", "1")
+		followIn := func(v *world) *follower {
+			st, err := v.Stream("a")
+			require.NoError(t, err)
+			return follow(t.Context(), st, 1)
+		}
+		careful := followIn(w.viewer())
+		w.opts.Log.ShowUnsynced = true
+		hasty := followIn(w.viewer())
+
+		w.disk.SetSyncTime(time.Minute)
+		go st.Append([]byte("2"))
+		time.Sleep(time.Minute - time.Second)
+		careful.has(t, "1", nil)
+		hasty.has(t, "12", nil)
+
+		w.disk.SetSyncTime(0)
+		time.Sleep(time.Second)
+		careful.has(t, "12", nil)
 	})
 }

@@ -94,7 +94,7 @@ func (st *Stream) locate(lsn LSN, r *reader) (place, error) {
 	if err := st.reaches(lsn, r); err != nil {
 		return place{}, err
 	}
-	if lsn == st.next() {
+	if lsn == st.next() || r != nil && r.lacksProof(lsn) {
 		return place{}, cmp.Or(st.set.mu.viewErr, above(lsn, lsn-1))
 	}
 	at := int(lsn - st.first)
@@ -152,6 +152,8 @@ type reader struct {
 	op    op
 	plain codec.Buffer  // has the last record, if that was compressed
 	news  chan struct{} // holds one: the stream has changed; nil: the loop does not wait
+
+	onlyDurable bool // the loop follows a read-only set, and stops at DurableLSN
 
 	// Under Set.mu.
 	next    LSN

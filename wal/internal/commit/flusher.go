@@ -171,7 +171,7 @@ func (l *Line) writeAt(now time.Time) (at time.Time, work bool) {
 	case l.mu.syncing:
 		return at, false
 	case l.mu.written == l.mu.synced:
-		return l.mu.due.turned.Add(MarkAfter), l.mu.due.front || l.mu.due.unmarked && l.SyncAfter != 0
+		return l.mu.due.turned.Add(MarkAfter), l.mu.due.front || l.mu.due.unmarked
 	}
 	return l.mu.due.dirty.Add(l.SyncAfter), l.SyncAfter != 0
 }

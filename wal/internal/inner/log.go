@@ -32,6 +32,8 @@ type Log struct {
 	chain  *chain.Chain
 	viewer *viewer.Viewer // nil unless the log is read-only
 
+	showsUnsynced bool
+
 	// If the log is read-only, these are zero.
 	line   *commit.Line
 	limits intake.Limits
@@ -41,14 +43,15 @@ type Log struct {
 	whole wholeness
 }
 
-// Parts is what wal.Open makes a Log of. It has either a Viewer or the fields after it.
+// Parts is what wal.Open makes a Log of. It has either a Viewer, or Line and the fields after it.
 type Parts struct {
 	FS    vfs.FS
 	Dir   string
 	Codec *codec.Codec
 	Chain *chain.Chain
 
-	Viewer *viewer.Viewer
+	Viewer        *viewer.Viewer
+	ShowsUnsynced bool
 
 	Line   *commit.Line
 	Limits intake.Limits
@@ -58,7 +61,7 @@ type Parts struct {
 
 // New is for wal.Open.
 func New(p Parts) *Log {
-	return &Log{FS: p.FS, Dir: p.Dir, Codec: p.Codec, chain: p.Chain, viewer: p.Viewer,
+	return &Log{FS: p.FS, Dir: p.Dir, Codec: p.Codec, chain: p.Chain, viewer: p.Viewer, showsUnsynced: p.ShowsUnsynced,
 		line: p.Line, limits: p.Limits, holds: p.Holds, owned: p.Owned}
 }
 

@@ -23,6 +23,8 @@ import (
 type Log struct {
 	logdir.Dir
 	Keys *keyring.Ring
+
+	ShowUnsynced bool // for the followers of its streams: see wal.Options
 }
 
 // Operands returns the end of a printed verify or repair: the keys if the log needs them, and the directory.

@@ -30,7 +30,7 @@ func (l Log) OpenSet(o streams.Options) (*streams.Set, error) {
 
 // ReadSet opens the set for reading.
 func (l Log) ReadSet() (*streams.Set, error) {
-	return l.OpenSet(streams.Options{Log: wal.Options{ReadOnly: true}})
+	return l.OpenSet(streams.Options{Log: wal.Options{ReadOnly: true, ShowUnsynced: l.ShowUnsynced}})
 }
 
 // ReadStream opens the set for reading, and returns one of its streams. The caller closes the set.

@@ -3,6 +3,7 @@ package logdir
 import (
 	"errors"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"time"
 
@@ -21,13 +22,32 @@ func (r *reader) followWriter() error {
 		if err := r.await(); err != nil {
 			return err
 		}
-		if err := r.readNew(); err != nil {
+		err := r.readNew()
+		if err == errUnsynced {
+			continue
+		}
+		if err != nil {
 			return err
 		}
 		if r.why != nil && r.why != errDropped && (r.at == nil || r.at.End == nil) {
 			return r.why
 		}
 	}
+}
+
+// durable returns the last record that r may read now.
+func (r *reader) durable() segment.LSN {
+	if r.opts.Durable == nil {
+		return math.MaxUint64
+	}
+	return r.opts.Durable()
+}
+
+// stopBefore lets the next look begin with g, which the scan has just found. It returns errUnsynced.
+func (r *reader) stopBefore(g segment.Group) error {
+	off := r.scan.GroupOff()
+	r.scan.StartAt(&r.at.File, off, off, g.Base, 0)
+	return errUnsynced
 }
 
 // await waits until there may be more.

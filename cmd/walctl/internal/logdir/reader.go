@@ -24,6 +24,9 @@ type ReadOptions struct {
 	// OnGroup gets each group, and the bytes of the segments that were read before it. It may be nil.
 	OnGroup func(g segment.Group, before int64)
 
+	// Durable returns the last record that Follow may read now. If it is nil, Follow reads all.
+	Durable func() segment.LSN
+
 	// OnIdle is called before each wait of Follow. Its error ends the reading. It may be nil.
 	OnIdle func() error
 }
@@ -56,9 +59,10 @@ func (s *Survey) Pieces(ctx context.Context, o ReadOptions) iter.Seq2[Piece, err
 }
 
 var (
-	errDone    = errors.New("the caller wants no more")
-	errDropped = errors.New("the file was dropped meanwhile")
-	errDamaged = errors.New("the rest is for recovery.Rescue")
+	errDone     = errors.New("the caller wants no more")
+	errDropped  = errors.New("the file was dropped meanwhile")
+	errUnsynced = errors.New("the next group may not be durable")
+	errDamaged  = errors.New("the rest is for recovery.Rescue")
 )
 
 // reader is the state of [Survey.Pieces]. It has up to three phases:
@@ -115,7 +119,7 @@ func (r *reader) run() error {
 	if err == nil && errors.Is(r.survey.PlanErr, segment.ErrVersion) {
 		err = r.survey.PlanErr
 	}
-	if err != nil || !r.opts.Follow {
+	if err != nil && err != errUnsynced || !r.opts.Follow {
 		return err
 	}
 	return r.followWriter()
@@ -301,12 +305,16 @@ func (r *reader) skipTo(lsn segment.LSN) error {
 
 // readRest reads the rest of the segment.
 func (r *reader) readRest() error {
+	durable := r.durable() // before the bytes are read, since others may still take their place
 	for r.file != nil {
 		switch r.scan.Next() {
 		case segment.StepGroup:
 			g := r.scan.Group()
 			if g.Kind == segment.KindSeal || r.at.EndsBefore(r.scan.GroupOff()) {
 				return nil
+			}
+			if g.Records > 0 && g.Base > durable {
+				return r.stopBefore(g)
 			}
 			if r.opts.OnGroup != nil {
 				r.opts.OnGroup(g, r.bytesBefore+r.scan.GroupOff())
