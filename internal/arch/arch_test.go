@@ -13,7 +13,7 @@ import (
 const module = "github.com/tidemark/tidemark"
 
 // core lists the packages that every test file may import, and package fuzz.
-const core = "internal/testkit/badpage internal/format/codec internal/testkit/codectest internal/testkit/view wal/machine wal/queue internal/format/queuefmt internal/format/machinefmt wal/journal wal/streams internal/format/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/testkit/child internal/testkit/scale internal/testkit/manual internal/testkit/need internal/testkit/rounds internal/testkit/sample internal/testkit/sampledisk internal/testkit/storetest internal/testkit/testheap internal/testkit/thindisk wal/archive fuzz/damage fuzz/oracle fuzz/refdecoder"
+const core = "internal/detach internal/testkit/badpage internal/format/codec internal/testkit/codectest internal/testkit/view wal/machine wal/queue internal/format/queuefmt internal/format/machinefmt wal/journal wal/streams internal/format/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/testkit/child internal/testkit/scale internal/testkit/manual internal/testkit/need internal/testkit/rounds internal/testkit/sample internal/testkit/sampledisk internal/testkit/storetest internal/testkit/testheap internal/testkit/thindisk wal/archive fuzz/damage fuzz/oracle fuzz/refdecoder"
 
 // A row is a package, with the packages that it may import.
 type row struct{ pkg, imports string }
@@ -91,16 +91,16 @@ var diagram = []row{
 	{"internal/testkit/sampledisk", "wal/waltest internal/testkit/scale"}, // for tests
 	{"internal/testkit/thindisk", "internal/testkit/need"},                // for tests
 	{"internal/testkit/storetest", "wal/archive"},                         // for tests
-	{"wal/archive", "wal wal/internal/chansync wal/internal/inner wal/streams internal/format/archivefile " +
+	{"wal/archive", "internal/detach wal wal/internal/chansync wal/internal/inner wal/streams internal/format/archivefile " +
 		"internal/format/codec internal/format/kind internal/format/machinefmt internal/format/restoremark " +
 		"internal/format/streamop recovery segment internal/vfs"},
-	{"wal/queue", "wal wal/internal/chansync wal/internal/inner wal/internal/reserve internal/format/queuefmt segment " +
+	{"wal/queue", "internal/detach wal wal/internal/chansync wal/internal/inner wal/internal/reserve internal/format/queuefmt segment " +
 		"internal/owner internal/spin internal/vfs"},
-	{"wal/machine", "wal wal/internal/chansync wal/internal/inner wal/internal/reserve wal/internal/savewatch wal/streams " +
+	{"wal/machine", "internal/detach wal wal/internal/chansync wal/internal/inner wal/internal/reserve wal/internal/savewatch wal/streams " +
 		"internal/format/machinefmt segment internal/owner internal/spin internal/vfs"},
 	{"wal/journal", "wal wal/internal/chansync wal/internal/inner wal/internal/redo internal/format/kind " +
 		"internal/format/restoremark recovery segment internal/human internal/owner internal/vfs"},
-	{"wal/streams", "wal wal/internal/chansync wal/internal/inner internal/format/codec internal/format/machinefmt " +
+	{"wal/streams", "internal/detach wal wal/internal/chansync wal/internal/inner internal/format/codec internal/format/machinefmt " +
 		"internal/format/streamop segment internal/owner internal/spin"},
 	{"wal/waltest", "wal wal/files wal/internal/chansync wal/internal/savewatch internal/vfs internal/vfs/memfs"},
 	{"wal/internal/reserve", "wal wal/internal/inner segment internal/vfs"},
@@ -116,7 +116,7 @@ var diagram = []row{
 	{"wal/internal/holdsfile", "wal/internal/chain wal/internal/commit segment internal/vfs"},
 	{"wal/internal/redo", "wal/internal/chain internal/format/codec recovery segment internal/vfs internal/format/kind"},
 	{"wal/internal/backup", "internal/format/codec segment internal/vfs internal/format/kind"},
-	{"wal/internal/commit", "wal/internal/tail wal/internal/supply wal/internal/chain internal/format/codec segment internal/spin"},
+	{"wal/internal/commit", "internal/detach wal/internal/tail wal/internal/supply wal/internal/chain internal/format/codec segment internal/spin"},
 	{"wal/internal/tail", "wal/internal/supply wal/internal/chain internal/format/codec recovery segment internal/vfs"},
 	{"wal/internal/supply", "segment internal/vfs"},
 	{"wal/internal/viewer", "wal/internal/chain internal/format/codec recovery segment internal/vfs"},
@@ -139,6 +139,7 @@ var diagram = []row{
 	{"internal/format/archivefile", ""},
 	{"internal/testkit/rounds", ""},
 	{"internal/spin", ""},
+	{"internal/detach", ""},
 	{"segment/internal/unhash", ""},
 	{"internal/human", ""},
 	{"internal/vfs/vfstest", "internal/vfs"},
@@ -163,8 +164,8 @@ var diagram = []row{
 // An entry is a package, a package with all packages below it (x/...), or a pattern of file names.
 var restricted = map[string]string{
 	"os":              "internal/vfs/... internal/format/codec/key.go internal/testkit/child internal/human internal/testkit/manual internal/testkit/need internal/testkit/sample internal/testkit/sampledisk internal/testkit/scale internal/testkit/thindisk wal/files wal/archive fuzz/combined fuzz/kill fuzz/mutants " + programs,
-	"sync":            "wal/... internal/format/codec internal/testkit/codectest internal/spin internal/testkit/storetest internal/vfs/... fuzz/... " + programs,
-	"sync/atomic":     "wal/... internal/format/codec internal/vfs/... fuzz/... index " + programs,
+	"sync":            "wal/... internal/detach internal/format/codec internal/testkit/codectest internal/spin internal/testkit/storetest internal/vfs/... fuzz/... " + programs,
+	"sync/atomic":     "wal/... internal/detach internal/format/codec internal/vfs/... fuzz/... index " + programs,
 	"reflect":         "wal/machine/options.go fuzz/... " + programs,
 	"unsafe":          "fuzz/... internal/vfs/*_windows.go internal/vfs/aligned.go internal/vfs/links_linux.go " + programs,
 	"C":               "",
