@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 )
@@ -20,13 +21,15 @@ const (
 
 // admit waits until c may append. The caller must call leave for it.
 func (m *core) admit(ctx context.Context, c *call) error {
-	err := ctx.Err()
-	if err == nil && m.spendCredit(c.size) {
-		return nil
+	err := cmp.Or(m.detached.Admit(ctx), ctx.Err())
+	if err != nil || m.spendCredit(c.size) {
+		return err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for err == nil {
+	limit := waitLimit{ctx: ctx}
+	defer limit.release()
+	for ; err == nil; err = cmp.Or(err, ctx.Err()) {
 		m.revokeCredit()
 		if err := m.ended(); err != nil {
 			return err
@@ -38,10 +41,10 @@ func (m *core) admit(ctx context.Context, c *call) error {
 		case stuck && !m.mayExceed(c):
 			return fmt.Errorf("%w: %s has %d, and its last save has failed: %v", ErrBehind, m.name, m.backlog(), m.mu.saveErr)
 		case m.mu.pauses > 0:
-			err = m.awaitChange(ctx)
+			err = m.awaitChange(limit.context())
 		case behind && !stuck && !m.disk.copying.Load():
 			m.saveIfDue()
-			err = m.awaitChange(ctx)
+			err = m.awaitChange(limit.context())
 		case m.isCovered(c):
 			if stuck || m.need(c.size) > m.mu.granted {
 				m.mu.shrunk += c.size
@@ -51,7 +54,7 @@ func (m *core) admit(ctx context.Context, c *call) error {
 			return nil
 		default:
 			size := c.size
-			err = m.search(ctx, func() error { return m.disk.grant(m, size) })
+			err = m.search(limit.context(), func() error { return m.disk.grant(m, size) })
 			if isFull(err) && m.isCovered(c) { // a save has made room for a Shrink
 				err = nil
 			}
@@ -129,6 +132,8 @@ func (m *core) setGranted(bytes int64) {
 // freeSpace tries to make room for c, whose append has found the disk full. reliefs is disk.reliefs before that append.
 func (m *core) freeSpace(ctx context.Context, c *call, reliefs uint64) error {
 	shrinks, size := c.shrinks, c.size
+	ctx, cancel := limitNested(ctx)
+	defer cancel()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for m.mu.searching {
@@ -140,11 +145,11 @@ func (m *core) freeSpace(ctx context.Context, c *call, reliefs uint64) error {
 		return err
 	}
 	return m.search(ctx, func() error {
-		m.disk.relieveSince(reliefs)
-		if shrinks {
+		err := m.disk.relieveSince(reliefs)
+		if err == nil && shrinks {
 			m.disk.release(size)
 		}
-		return nil
+		return err
 	})
 }
 

@@ -218,7 +218,7 @@ func (m *core) abandon(c *call) {
 	defer m.mu.Unlock()
 	earlier := m.mu.abandoned
 	m.mu.abandoned = this
-	m.spawn(func() {
+	m.detached.Go(func() {
 		if err := c.wait(context.Background()); err != nil {
 			m.withdraw(c, err)
 		} else {

@@ -36,6 +36,7 @@ type disk struct {
 	total   int64 // of the shares, in bytes
 	largest int64 // bytes that a closed machine of the set may need for its save
 	reserve *saveRoom
+	loan    *loan // nil: the reserve is not lent
 }
 
 // disks has the disk of each set with open machines.
@@ -65,26 +66,32 @@ func lockDisk(m *core) (*disk, error) {
 	return d, nil
 }
 
-// join lets m, which has loaded its state, take part in reliefs.
-func (d *disk) join(m *core) {
-	d.mu.Lock()
+// join lets m, which has loaded its state, take part in reliefs. The only error is errNested.
+func (d *disk) join(m *core) error {
+	if err := d.lockToOpen(m); err != nil {
+		return err
+	}
 	defer d.mu.Unlock()
+	m.joined = true
 	if len(d.shares) == 0 {
 		d.largest = largestMachine(d.set)
 	}
 	d.setShare(m, m.wish(0))
-	if bytes := d.wanted(d.total); bytes == 0 || !d.reserve.has(bytes) {
+	if bytes := d.wanted(d.total); d.loan == nil && (bytes == 0 || !d.reserve.has(bytes)) {
 		d.reserve.takeMost(bytes)
 	}
+	return nil
 }
 
 // leave undoes join and lockDisk. The reserve stays, since the disk may be full at the next Open.
 func (d *disk) leave(m *core) {
-	d.mu.Lock()
-	d.largest = max(d.largest, d.shares[m])
-	d.setShare(m, 0)
-	delete(d.shares, m)
-	d.mu.Unlock()
+	if m.joined { // an Open that has failed does not wait for a relief
+		d.mu.Lock()
+		d.largest = max(d.largest, d.shares[m])
+		d.setShare(m, 0)
+		delete(d.shares, m)
+		d.mu.Unlock()
+	}
 
 	disks.Lock()
 	defer disks.Unlock()
@@ -125,6 +132,9 @@ func (d *disk) setShare(m *core, bytes int64) {
 func (d *disk) grant(m *core, size int64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if err := d.awaitLoan(); err != nil {
+		return err
+	}
 	err := d.resizeShare(m, m.wish(size))
 	if isFull(err) {
 		d.relieve()
@@ -137,7 +147,7 @@ func (d *disk) grant(m *core, size int64) error {
 func (d *disk) limitShare(m *core, bytes int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if bytes < d.shares[m] {
+	if bytes < d.shares[m] && d.loan == nil {
 		_ = d.resizeShare(m, bytes) // then the share stays
 	}
 }
@@ -156,6 +166,9 @@ func (d *disk) resizeShare(m *core, bytes int64) error {
 func (d *disk) release(size int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.loan != nil { // the reserve is empty
+		return
+	}
 	d.revokeGrants()
 	d.reserve.TakeAllBut(size, d.reserve.Size())
 }
@@ -167,40 +180,26 @@ func (d *disk) revokeGrants() {
 	}
 }
 
-// lend empties the reserve for a Store that loads, if the disk has less than that store's part of it. extra is the store's
-// Options.Reserve. Until takeBack, the calls of other machines wait, since they would fill the reserve again.
-func (d *disk) lend(extra int64) (takeBack func()) {
-	d.mu.Lock()
-	had := d.reserve.Size()
-	part := had
-	if len(d.shares) > 0 {
-		part = min(had, d.reserve.sizeFor(d.largest+max(extra, 0)+leastAhead))
-	}
-	if !d.reserve.Lacks(part) {
-		d.mu.Unlock()
-		return func() {}
-	}
-	d.revokeGrants()
-	_ = d.reserve.Resize(0) // the store reports a disk that is still full
-	return func() {
-		defer d.mu.Unlock()
-		d.reserve.TakeAllBut(0, had)
-	}
-}
-
-// relieveSince calls relieve, unless one has ended since reliefs had that value.
-func (d *disk) relieveSince(reliefs uint64) {
+// relieveSince calls relieve, unless one has ended since reliefs had that value. The only error is errLent.
+func (d *disk) relieveSince(reliefs uint64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if err := d.awaitLoan(); err != nil {
+		return err
+	}
 	if d.reliefs.Load() == reliefs {
 		d.relieve()
 	}
+	return nil
 }
 
 // saveInRelief saves m in the space of the reserve.
 func (d *disk) saveInRelief(m *core, cause error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if err := d.awaitLoan(); err != nil {
+		return m.report(fmt.Errorf("%w; %w", cause, err))
+	}
 	m.wantRelief(cause)
 	d.relieve()
 	m.mu.Lock()
@@ -209,7 +208,7 @@ func (d *disk) saveInRelief(m *core, cause error) error {
 }
 
 // relieve frees all the space that the machines can. It returns no error: each machine reports its save, and the calls
-// find out if the space is enough. Requires mu.
+// find out if the space is enough. Requires mu, and that the reserve is not lent.
 func (d *disk) relieve() {
 	defer d.reliefs.Add(1)
 	d.log.EndGrace()

@@ -163,19 +163,38 @@ func (m *Machine[S, R]) catchUp(ctx context.Context) error {
 	if err := m.Err(); err != nil {
 		return err
 	}
-	if err := inner.Of(m.log.files()).RefreshPatiently(); err != nil {
+	var target wal.LSN
+	err := m.detached.Do(ctx, func() (err error) {
+		target, err = m.findTarget(ctx)
 		return err
+	})
+	if err != nil {
+		return err
+	}
+	err = m.detached.Do(ctx, func() error {
+		for m.Err() == nil && !m.hasReached(target) {
+			if err := sleep(ctx, pollEvery); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("%w: the follower lacks LSN %d; if the writer has died, see Options.ShowUnsynced", err, target)
+	}
+	return m.Err()
+}
+
+// findTarget returns the newest record of the log that the writer cannot drop.
+func (m *Machine[S, R]) findTarget(ctx context.Context) (wal.LSN, error) {
+	if err := inner.Of(m.log.files()).RefreshPatiently(); err != nil {
+		return 0, err
 	}
 	_, target := m.log.Bounds()
 	for target > m.Stats().Applied && ctx.Err() == nil && m.mayBeDropped(target) {
 		target--
 	}
-	for m.Err() == nil && !m.hasReached(target) {
-		if err := sleep(ctx, pollEvery); err != nil {
-			return fmt.Errorf("%w: the follower lacks LSN %d; if the writer has died, see Options.ShowUnsynced", err, target)
-		}
-	}
-	return m.Err()
+	return target, nil
 }
 
 // hasReached reports whether the state has the records up to target. A restore may have ended the log earlier.

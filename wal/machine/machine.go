@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/detach"
 	"github.com/tidemark/tidemark/internal/spin"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/inner"
@@ -41,6 +42,10 @@ type core struct {
 	unfollow context.CancelFunc             // nil unless it is a follower
 	closing  chan struct{}                  // closed when Close begins
 	hooks    savewatch.Hooks                // nil except in a crash test
+	nested   bool                           // Open was a nested call
+	joined   bool                           // the machine has a share of the reserve
+
+	detached detach.Group // the rest of each call whose caller has left
 
 	// view guards the state.
 	view struct {
@@ -145,6 +150,7 @@ func (m *core) shutDown() error {
 		_ = m.awaitChange(context.Background()) // only a context fails it
 	}
 	m.mu.Unlock()
+	m.detached.Wait()
 	if m.hooks != nil {
 		m.hooks.Close()
 	}

@@ -68,7 +68,11 @@ func OpenStore[S Store[R], R any](name string, store S, opts *Options) (*Machine
 		if err != nil {
 			return s, p, err
 		}
-		defer m.disk.lend(m.opts.Reserve)() // Load and Apply may write
+		takeBack, err := m.disk.lend(&m.core) // Load and Apply may write
+		if err != nil {
+			return s, p, err
+		}
+		defer takeBack()
 		saved, err := store.Load()
 		if err != nil {
 			return s, p, fmt.Errorf("load the store: %w", err)
@@ -125,6 +129,7 @@ func (m *Machine[S, R]) begin(o Options) (err error) {
 	if err != nil {
 		return err
 	}
+	m.nested = isNested() // before catching, below which each call counts as nested
 	if m.opts.Log.ReadOnly {
 		err = catching(m.beginFollowing)
 	} else {
@@ -163,7 +168,9 @@ func (m *Machine[S, R]) beginWriting() (err error) {
 		return err
 	}
 	m.countLeftover()
-	m.disk.join(&m.core)
+	if err := m.disk.join(&m.core); err != nil {
+		return err
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.saveIfDue()
@@ -176,7 +183,9 @@ func (m *Machine[S, R]) takeOver() error {
 	if _, err := m.log.setRoot(machinefmt.Root{Kind: machinefmt.InStore}); err != nil {
 		return err
 	}
-	m.disk.join(&m.core)
+	if err := m.disk.join(&m.core); err != nil {
+		return err
+	}
 	m.mu.Lock()
 	saved := m.demandSave()
 	m.mu.Unlock()

@@ -49,6 +49,8 @@ func (m *Machine[S, R]) Save(ctx context.Context) error {
 	m.beginDropping()
 	demand := m.demandSave()
 	m.mu.Unlock()
+	ctx, cancel := limitNested(ctx)
+	defer cancel()
 	return demand.wait(ctx)
 }
 

@@ -78,7 +78,7 @@ func TestOtherShardsLeaveTheReserveToAStoreThatLoads(t *testing.T) {
 		done := make(chan error, 1)
 		store := &heap{fs: s.disk, path: "rows", loading: func() {
 			go func() { done <- s.try("b=2") }()
-			time.Sleep(time.Minute)
+			time.Sleep(2 * time.Second)
 			require.Empty(t, done)
 		}}
 		m, err := machine.OpenStore("heap", store, s.mustOptions())
