@@ -155,7 +155,7 @@ func (l *Log) AppendBatchAsync(b *Batch) (Pending, error) {
 }
 
 // AppendBatchContext is [Log.AppendBatchAsync] with a context, which works as in [Log.AppendContext].
-// It also ends the wait of a truncation for earlier appends, but not its read of a file.
+// It also ends the waits of a truncation: for earlier appends, and for its read of a file.
 func (l *Log) AppendBatchContext(ctx context.Context, b *Batch) (Pending, error) {
 	if err := cmp.Or(l.mayAppendBatch(b), ctx.Err()); err != nil {
 		return Pending{}, err

@@ -59,7 +59,7 @@ func (l *Log) TruncateFront(first LSN) error {
 //   - It deletes the files that the log keeps for later segments, except for a small next one.
 //
 // Reclaim returns once the files are deleted. It does not wait for a [Log.Checkpoint] or a read that still uses one. If ctx
-// ends first, Reclaim returns its error, and the deletion goes on. The next appends may be slower, until the segments have
+// ends first, Reclaim returns its error, and the work goes on. The next appends may be slower, until the segments have
 // grown again.
 //
 // Reclaim works just after Open, and on a full disk. Only the small segment needs space: 8 KiB and the size of the meta,
@@ -69,11 +69,10 @@ func (l *Log) Reclaim(ctx context.Context) error {
 	if err := l.refusal(); err != nil {
 		return err
 	}
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	err := inner.Of(l).Reclaim(0)
-	return cmp.Or(err, l.line.Upkeep().AwaitRemovals(ctx))
+	return l.line.Upkeep().Until(ctx, func() error {
+		err := inner.Of(l).Reclaim(0)
+		return cmp.Or(err, l.line.Upkeep().AwaitRemovals(ctx))
+	})
 }
 
 // errPassesDamage refuses a truncation at the back. Only the head of the next segment would say that the records are dropped.

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/detach"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/chansync"
 	"github.com/tidemark/tidemark/wal/internal/inner"
@@ -59,12 +60,14 @@ type Options struct {
 type Archiver struct {
 	// Set by Start, then read-only.
 	log       *inner.Source
+	store     Store
 	opts      Options
 	pieceSize int64
 	kick      chan struct{}           // holds one: a Wait wants a round now
 	running   context.Context         // ends when the Archiver stops, with the reason as its cause
 	stop      context.CancelCauseFunc // ends running
 	loops     sync.WaitGroup
+	calls     detach.Group // of the exported methods
 
 	// Owned by the goroutine that holds writing.
 	writing chansync.Mutex
@@ -101,6 +104,7 @@ func start(log *wal.Log, store Store, opts *Options, host string, pieceSize int6
 	a := &Archiver{log: inner.Of(log).NewSource(o.MaxHeld), pieceSize: pieceSize, kick: make(chan struct{}, 1), writing: chansync.NewMutex(), snapshots: chansync.NewMutex()}
 	o.Interval, o.Logger = cmp.Or(o.Interval, time.Second), cmp.Or(o.Logger, slog.Default()).With("wal", a.log.Dir)
 	a.opts = o
+	a.store = store
 	a.writer.store, a.writer.place = timed{Store: store}, fmt.Sprintf("%.64s:%.200s, process ", host, a.log.Dir)
 	a.writer.inside, a.progress.current = !a.log.IsReadOnly(), time.Now()
 	a.writer.mustExist = o.MustExist
@@ -228,6 +232,10 @@ func (a *Archiver) whileRunning(ctx context.Context) (context.Context, context.C
 // [Archiver.Wait]. The error is also wal.ErrCorrupt if the store is known to have lost an object that the
 // newest point needs.
 func (a *Archiver) Sync(ctx context.Context) error {
+	return a.call(ctx, func(*detach.Caller) error { return a.sync(ctx) })
+}
+
+func (a *Archiver) sync(ctx context.Context) error {
 	var tip piece
 	look := func(context.Context) error { tip = a.writer.tip; return nil }
 	err := a.upload(ctx, true, look)
@@ -259,12 +267,7 @@ func (a *Archiver) Close(ctx context.Context) error {
 	a.writer.closing.Store(true)
 	err := a.Sync(ctx)
 	a.stop(wal.ErrClosed)
-	ended := make(chan struct{})
-	go func() { a.loops.Wait(); close(ended) }()
-	select {
-	case <-ended:
-	case <-ctx.Done(): // a call of a file system may hang
-	}
+	a.awaitEnd(ctx)
 	a.log.Close(ownerGrace)
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/detach"
 	"github.com/tidemark/tidemark/internal/format/archivefile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
@@ -32,12 +33,12 @@ func SharedDir(path string, perm fs.FileMode) Store {
 		path = abs
 	}
 	d := dirOn(vfs.OS(), path)
-	d.perm = perm
+	d.dir.perm = perm
 	return d
 }
 
-func dirOn(fsys vfs.FS, path string) *dir {
-	return &dir{fs: fsys, path: path, putting: chansync.NewMutex()}
+func dirOn(fsys vfs.FS, path string) detachedDir {
+	return detachedDir{&dir{fs: fsys, path: path, putting: chansync.NewMutex()}, new(detach.Group)}
 }
 
 // dir is a store in a directory. The version of an object is the checksum of its content.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/detach"
 	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/wal/internal/chansync"
 )
@@ -50,7 +51,7 @@ func (c *lineCache) add(p piece) {
 
 func (a *Archiver) pruneLoop() {
 	for sleep(a.running, max(a.opts.Interval, min(a.opts.Keep/10, 10*time.Minute))) == nil {
-		if err := a.Prune(a.running); err != nil && a.running.Err() == nil && a.Status().Err == nil { // a fault is reported once
+		if err := a.prune(a.running); err != nil && a.running.Err() == nil && a.Status().Err == nil { // a fault is reported once
 			a.progress.change(func() { a.progress.counts.Failures++ })
 			a.opts.Logger.Warn("archive: retention has failed, and is tried again", "err", err)
 		}
@@ -70,6 +71,10 @@ func (a *Archiver) Prune(ctx context.Context) error {
 	if a.opts.Keep == 0 {
 		return nil
 	}
+	return a.call(ctx, func(*detach.Caller) error { return a.prune(ctx) })
+}
+
+func (a *Archiver) prune(ctx context.Context) error {
 	ctx, cancel := a.whileRunning(ctx)
 	defer cancel()
 	if err := lock(ctx, a.retention.pruning); err != nil {

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/detach"
 	"github.com/tidemark/tidemark/internal/format/kind"
-	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -73,7 +73,7 @@ type RestoreOptions struct {
 //
 // The log is whole, verified and durable when Restore returns nil. Otherwise dir has no log. Once
 // Restore has begun to write, wal.Open refuses dir until it has the whole log, also after a crash. The next
-// Restore begins again.
+// Restore begins again. If ctx ends while the disk hangs, Restore returns 250 ms later, and removes its files in the background.
 //
 // New records get the LSNs that later records had. A raft node must not be restored: it has to join its
 // group again as a new node. It has lost votes, and may have entries that were never committed. The raft
@@ -92,11 +92,24 @@ type RestoreOptions struct {
 //     for a store that has answered before, or that answers with a server error.
 func Restore(ctx context.Context, store Store, dir string, opts *RestoreOptions) (Point, error) {
 	r := &restore{RestoreOptions: *cmp.Or(opts, &RestoreOptions{})}
-	p, err := r.run(ctx, store, dir)
-	if r.target != nil {
-		r.target.end(err)
+	var restored *Point
+	err := r.detached(ctx, dir, func(c *detach.Caller) error {
+		p, err := r.run(ctx, store, dir)
+		if err == nil {
+			err = c.Do(func() error { // the commit point: a caller that has left gets no log
+				restored = &p
+				return nil
+			})
+		}
+		if r.target != nil {
+			r.target.end(err)
+		}
+		return err
+	})
+	if restored == nil {
+		return Point{}, err
 	}
-	return p, err
+	return *restored, nil
 }
 
 // Rehearse is [Restore], but removes the log again. If the archive has snapshots, the point must have one
@@ -105,11 +118,18 @@ func Restore(ctx context.Context, store Store, dir string, opts *RestoreOptions)
 // read, unless that takes a codec and there is none. A state machine needs no snapshot from the archive.
 func Rehearse(ctx context.Context, store Store, dir string, opts *RestoreOptions) (Point, error) {
 	r := &restore{RestoreOptions: *cmp.Or(opts, &RestoreOptions{}), rehearsal: true}
-	p, err := r.run(ctx, store, dir)
-	if r.target != nil {
-		err = r.target.discard(err)
+	var p Point
+	err := r.detached(ctx, dir, func(*detach.Caller) (err error) {
+		p, err = r.run(ctx, store, dir)
+		if r.target != nil {
+			err = r.target.discard(err)
+		}
+		return err
+	})
+	if err != nil {
+		return Point{}, err
 	}
-	return p, err
+	return p, nil
 }
 
 // restore is one call of Restore or Rehearse.
@@ -127,9 +147,6 @@ type restore struct {
 }
 
 func (r *restore) run(ctx context.Context, store Store, dir string) (Point, error) {
-	if r.FS == nil {
-		r.FS = vfs.OS()
-	}
 	from, err := r.choose(ctx, store)
 	if err != nil {
 		return Point{}, err

@@ -10,6 +10,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/detach"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -29,6 +30,10 @@ func (a *Archiver) Snapshot(ctx context.Context, lsn wal.LSN, r io.Reader) error
 		return wal.ErrReadOnly
 	}
 	epoch := a.log.Epoch()
+	return a.call(ctx, func(c *detach.Caller) error { return a.storeSnapshot(ctx, lsn, epoch, callersReader{c, r}) })
+}
+
+func (a *Archiver) storeSnapshot(ctx context.Context, lsn wal.LSN, epoch uint64, r io.Reader) error {
 	ctx, cancel := a.whileRunning(ctx)
 	defer cancel()
 	if err := lock(ctx, a.snapshots); err != nil {

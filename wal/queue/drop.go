@@ -7,27 +7,43 @@ import (
 
 // This file is the policy DropOldest.
 
-// dropExcess drops items before keep until the queue is within MaxBytes. If a read fails, the next Put tries again.
-func (q *Queue) dropExcess(keep ID) {
-	q.limiting.Lock()
+// dropExcess drops items before keep until the queue is within MaxBytes. If ctx ends first, that goes on in the background.
+// If a read fails, the next Put tries again.
+func (q *Queue) dropExcess(ctx context.Context, keep ID) {
+	err := q.tryDropping(ctx, keep)
+	if err != nil && err == ctx.Err() {
+		q.abandoned.Go(func() { q.dropExcess(context.Background(), keep) })
+		return
+	}
+	q.reportInexact("MaxBytes", err)
+}
+
+func (q *Queue) tryDropping(ctx context.Context, keep ID) error {
+	if err := q.limiting.LockContext(ctx); err != nil {
+		return err
+	}
 	defer q.limiting.Unlock()
-	if !q.isOver() {
-		return
+	if !q.isOver() || q.isClosed() {
+		return nil
 	}
-	if err := q.measure(); err != nil {
-		q.reportInexact("MaxBytes", err)
-		return
+	if err := q.upkeep.Do(ctx, func() error { return q.measureAndDrop(keep) }); err != nil {
+		return err
 	}
-	if q.isOver() {
-		most := q.opts.MaxBytes - min(q.opts.MaxBytes/64, 1<<20) // so not each Put has to search
-		front, err := firstKept(q.front(), keep, func(id ID) (bool, error) {
-			stored, unsure, err := q.bytesForLimit(id)
-			return stored-unsure <= most, err
-		})
-		q.reportInexact("MaxBytes", err)
-		q.dropBefore(front)
+	return q.keepFilesInLimit(ctx)
+}
+
+func (q *Queue) measureAndDrop(keep ID) error {
+	if err := q.measure(); err != nil || !q.isOver() {
+		return err
 	}
-	q.keepFilesInLimit(context.Background())
+	most := q.opts.MaxBytes - min(q.opts.MaxBytes/64, 1<<20) // so not each Put has to search
+	front, err := firstKept(q.front(), keep, func(id ID) (bool, error) {
+		stored, unsure, err := q.bytesForLimit(id)
+		return stored-unsure <= most, err
+	})
+	q.reportInexact("MaxBytes", err)
+	q.dropBefore(front)
+	return nil
 }
 
 func (q *Queue) isOver() bool {

@@ -25,7 +25,7 @@ type usage struct {
 
 // admit returns nil once the caller may write items of that size.
 func (q *Queue) admit(ctx context.Context, size int64) error {
-	if err := ctx.Err(); err != nil {
+	if err := cmp.Or(q.abandoned.Admit(ctx), ctx.Err()); err != nil {
 		return err
 	}
 	q.usage.Lock()
@@ -87,11 +87,15 @@ func (q *Queue) awaitRoom(ctx context.Context, size int64) error {
 		freed := q.freed.Arm()
 		written := q.written.Arm()
 		failed := q.inner.News() // also fires for other news of the log
-		admitted, err := q.tryAdmit(size)
-		if admitted {
-			q.keepFilesInLimit(ctx)
+		admitted, err := q.tryAdmit(ctx, size)
+		if err != nil {
+			return err
 		}
-		if admitted || err != nil {
+		if admitted {
+			err = cmp.Or(q.keepFilesInLimit(ctx), ctx.Err())
+			if err != nil {
+				q.endWrite(ctx, 0, size, err)
+			}
 			return err
 		}
 		select {
@@ -106,7 +110,7 @@ func (q *Queue) awaitRoom(ctx context.Context, size int64) error {
 }
 
 // tryAdmit returns false without an error if the Put must wait. Requires limiting.
-func (q *Queue) tryAdmit(size int64) (bool, error) {
+func (q *Queue) tryAdmit(ctx context.Context, size int64) (bool, error) {
 	if err := q.inner.Ended(); err != nil {
 		return false, err
 	}
@@ -115,7 +119,7 @@ func (q *Queue) tryAdmit(size int64) (bool, error) {
 	exact := q.usage.writing == 0 // an item that is written during a measurement may count twice
 	q.usage.Unlock()
 	if !roomy {
-		if err := q.measure(); err != nil {
+		if err := q.upkeep.Do(ctx, q.measure); err != nil {
 			return false, err
 		}
 	}
@@ -135,7 +139,7 @@ func (q *Queue) tryAdmit(size int64) (bool, error) {
 	return false, nil
 }
 
-// measure replaces the estimates of usage. Requires limiting.
+// measure replaces the estimates of usage. It runs in upkeep, for a Put that holds limiting. So no two calls overlap.
 func (q *Queue) measure() error {
 	for {
 		q.usage.Lock()

@@ -30,10 +30,14 @@ func (q *Queue) PutBatch(ctx context.Context, items ...[]byte) (first ID, err er
 		return 0, err
 	}
 	first, err = q.write(ctx, items, size)
-	if errors.Is(err, wal.ErrNoSpace) && !errors.Is(err, wal.ErrUnknownOutcome) && q.makeSpace(ctx) == nil {
-		first, err = q.write(ctx, items, size)
+	if !errors.Is(err, wal.ErrNoSpace) || errors.Is(err, wal.ErrUnknownOutcome) {
+		return first, err
 	}
-	return first, err
+	ended := q.upkeep.Do(ctx, func() error { return q.withSaving(ctx, q.makeSpace) })
+	if ended != nil {
+		return 0, fmt.Errorf("%w: %w", err, ended)
+	}
+	return q.write(ctx, items, size)
 }
 
 // The most bytes that the log adds.
@@ -79,25 +83,27 @@ func (q *Queue) write(ctx context.Context, items [][]byte, size int64) (ID, erro
 	if err == nil {
 		err = w.Wait(ctx)
 		if err != nil && err == ctx.Err() {
-			go q.finishAlone(w, size)
+			q.finishAlone(w, size)
 			return 0, fmt.Errorf("%w: %w", wal.ErrUnknownOutcome, err)
 		}
 	}
-	q.endWrite(w.First(), size, err)
+	q.endWrite(ctx, w.First(), size, err)
 	if err != nil {
 		return 0, err
 	}
 	return w.First(), nil
 }
 
-// finishAlone waits for a write whose caller has given up. Its bytes count as being written until then.
+// finishAlone waits in the background for a write whose caller has given up. Its bytes count as being written until then.
 func (q *Queue) finishAlone(w inner.Begun, size int64) {
-	err := w.Wait(context.Background())
-	q.endWrite(w.First(), size, err)
+	q.abandoned.Go(func() {
+		err := w.Wait(context.Background())
+		q.endWrite(context.Background(), w.First(), size, err)
+	})
 }
 
 // endWrite follows each successful admit.
-func (q *Queue) endWrite(first ID, size int64, err error) {
+func (q *Queue) endWrite(ctx context.Context, first ID, size int64, err error) {
 	q.usage.Lock()
 	q.usage.writing -= size
 	if err == nil {
@@ -111,7 +117,7 @@ func (q *Queue) endWrite(first ID, size int64, err error) {
 		return
 	}
 	if over && q.opts.WhenFull == DropOldest {
-		q.dropExcess(first)
+		q.dropExcess(ctx, first)
 	}
 	if !q.hasReserve() { // the disk was full, and may have space again
 		q.wakeBackground()

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/detach"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/chansync"
@@ -29,6 +30,9 @@ type Queue struct {
 	written chansync.Signal // fires when the write of a Put has ended
 
 	reported throttle // of inexact limits
+
+	upkeep    detach.Group // the reads and syncs that a Put needs near a limit, or on a full disk
+	abandoned detach.Group // the rest of each Put whose caller has left
 
 	// The locks, in the order in which a goroutine may take them.
 	limiting chansync.Mutex // held by the Put that waits for room, or drops items
@@ -72,6 +76,8 @@ func (q *Queue) shutDown() error {
 	close(q.stop)
 	q.background.Wait()
 	q.awaitWrites()
+	q.abandoned.Wait()
+	q.upkeep.Wait()
 
 	q.saving.Lock()
 	defer q.saving.Unlock()

@@ -45,20 +45,30 @@ func (q *Queue) hasLeftovers() bool {
 }
 
 // keepFilesInLimit truncates for a Put near MaxBytes. The background alone would let fast producers outgrow that limit.
-func (q *Queue) keepFilesInLimit(ctx context.Context) {
-	if !q.inner.GainAt(q.front()).Segments || q.saving.LockContext(ctx) != nil {
-		return
-	}
-	defer q.saving.Unlock()
-	_ = q.saveAndReclaim(anywhere) // the background tries again, and reports it
+// It returns only the error of ctx.
+func (q *Queue) keepFilesInLimit(ctx context.Context) error {
+	return q.upkeep.Do(ctx, func() error {
+		if !q.inner.GainAt(q.front()).Segments {
+			return nil
+		}
+		return q.withSaving(ctx, func() {
+			_ = q.saveAndReclaim(anywhere) // the background tries again, and reports it
+		})
+	})
 }
 
-// makeSpace frees what it can for a Put that has found the disk full. It returns only the error of ctx.
-func (q *Queue) makeSpace(ctx context.Context) error {
+// withSaving calls work while it holds saving. It returns only the error of ctx.
+func (q *Queue) withSaving(ctx context.Context, work func()) error {
 	if err := q.saving.LockContext(ctx); err != nil {
 		return err
 	}
 	defer q.saving.Unlock()
+	work()
+	return nil
+}
+
+// makeSpace frees what it can for a Put that has found the disk full. Requires saving.
+func (q *Queue) makeSpace() {
 	q.inner.EndGrace()
 	front := q.front()
 	// If the save fails, a crash only forgets counts. The next write tells whether the truncation has helped.
@@ -67,7 +77,6 @@ func (q *Queue) makeSpace(ctx context.Context) error {
 	if front > q.log.LastLSN() { // only the reserve is left to free, and the log takes no item until KeepFree is free
 		q.releaseReserve()
 	}
-	return nil
 }
 
 // withReserve calls try. If the disk is full, it gives up the reserve, and tries again. Requires saving.

@@ -1,8 +1,12 @@
 package streams
 
-import "context"
+import (
+	"context"
 
-// This file lets a context end the waits of an append for Set.order, and under it.
+	"github.com/tidemark/tidemark/internal/detach"
+)
+
+// This file lets a context end the waits of a call: for Set.order, under it, and for the cleaner's work.
 
 // lockOrder locks order, or returns the error of ctx.
 func (s *Set) lockOrder(ctx context.Context) error {
@@ -25,32 +29,34 @@ func (s *Set) lockOrder(ctx context.Context) error {
 		<-s.orderGate
 		return nil
 	}
-	return s.detach(ctx, func() {
+	return s.lockAfter(ctx, func() {
 		s.order.Lock()
 		<-s.orderGate
 	})
 }
 
-// detach calls work, which returns with order locked. If ctx ends first, detach returns its error, and
+// lockAfter calls work, which returns with order locked. If ctx ends first, lockAfter returns its error, and
 // the caller does not hold order: another goroutine finishes work, and unlocks.
-func (s *Set) detach(ctx context.Context, work func()) error {
-	if ctx.Done() == nil {
+func (s *Set) lockAfter(ctx context.Context, work func()) error {
+	locked := false
+	err := detach.Run(ctx, func(c *detach.Caller) error {
 		work()
-		return nil
-	}
-	locked := make(chan struct{})
-	go func() {
-		work()
-		select {
-		case locked <- struct{}{}:
-		case <-ctx.Done():
+		err := c.Do(func() error {
+			locked = true
+			return nil
+		})
+		if err != nil {
 			s.order.Unlock()
 		}
-	}()
-	select {
-	case <-locked:
+		return err
+	})
+	if locked {
 		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
+	return err
+}
+
+// demand is onDemand, but returns as soon as ctx ends.
+func (s *Set) demand(ctx context.Context, work func(context.Context) error) error {
+	return s.demands.Do(ctx, func() error { return s.onDemand(ctx, work) })
 }

@@ -87,20 +87,26 @@ func (q *queue) noteLoss(err error, losses uint64) {
 	}
 }
 
-// report notes that a caller gets the error of p.
-func (s *Set) report(p Pending) {
-	s.order.Lock()
-	defer s.order.Unlock()
-	if s.losses.Load() == p.losses {
-		s.rollBack()
+// report notes that a caller gets the error of p. If report returns the error of ctx, the caller must get that instead.
+func (s *Set) report(ctx context.Context, p Pending) error {
+	if err := s.lockOrder(ctx); err != nil {
+		return err
 	}
+	if s.losses.Load() == p.losses {
+		err := s.lockAfter(ctx, func() { s.rollBack() })
+		if err != nil {
+			return err
+		}
+	}
+	defer s.order.Unlock()
 	if p.stream != nil {
 		s.order.reportTo(p.stream, p)
-		return
+		return nil
 	}
 	for st := range s.order.lost {
 		s.order.reportTo(st, p)
 	}
+	return nil
 }
 
 func (q *queue) reportTo(st *Stream, p Pending) {

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -110,7 +111,7 @@ func (s *Set) tryInOrder(ctx context.Context, by sender, d *draft, stage func(*d
 	p, stale, err := s.try(ctx, by, d, stage)
 	for retried := false; stale; retried = true {
 		var lost bool
-		if err := s.detach(ctx, func() { lost = s.rollBack() }); err != nil {
+		if err := s.lockAfter(ctx, func() { lost = s.rollBack() }); err != nil {
 			return Pending{}, err
 		}
 		if !lost || retried {
@@ -240,10 +241,10 @@ type Pending struct {
 // its error, and the append goes on. The other errors are those of [wal.Pending.Wait].
 func (p Pending) Wait(ctx context.Context) error {
 	err := p.log.Wait(ctx)
-	if err != nil && err != ctx.Err() && p.set != nil {
-		p.set.report(p)
+	if err == nil || err == ctx.Err() || p.set == nil {
+		return err
 	}
-	return err
+	return cmp.Or(p.set.report(ctx, p), err)
 }
 
 // Done returns a channel that is closed once Wait would return at once. It asks for the sync as

@@ -19,11 +19,11 @@ import (
 // the log are about an eighth of the live ones. A program need not call it: the set reclaims space
 // by itself, once the dead bytes exceed a segment and three quarters of the live ones.
 //
-// If ctx ends first, Reclaim returns its error. The other errors are those of [Stream.Append] and
-// of the file system. If a bad sector or a missing key hides a live record, its segment and all later ones
+// If ctx ends first, Reclaim returns its error, and the work ends after its present step. The other errors are those of
+// [Stream.Append] and of the file system. If a bad sector or a missing key hides a live record, its segment and all later ones
 // stay. The error is then [wal.ErrUnreadable] or [wal.ErrKey], and names the stream. No error loses a record.
 func (s *Set) Reclaim(ctx context.Context) error {
-	return s.onDemand(ctx, func(ctx context.Context) error {
+	return s.demand(ctx, func(ctx context.Context) error {
 		if err := s.log.Rotate(); err != nil && !errors.Is(err, wal.ErrNoSpace) { // the older segments can still go
 			return err
 		}
@@ -46,7 +46,7 @@ func (s *Set) Reclaim(ctx context.Context) error {
 // The errors are those of [Set.Reclaim], and one that names a hold on the old segments. The files that an
 // archive lacks stay until it has them.
 func (s *Set) Rewrite(ctx context.Context) error {
-	return s.onDemand(ctx, func(ctx context.Context) error {
+	return s.demand(ctx, func(ctx context.Context) error {
 		end := s.log.LastLSN() + 1
 		if err := s.log.Rotate(); err != nil {
 			return err

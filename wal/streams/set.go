@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tidemark/tidemark/internal/detach"
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/internal/spin"
@@ -65,6 +66,7 @@ type Set struct {
 	closed   atomic.Bool   // set under order and mu
 	losses   atomic.Uint64 // counts the times that the log has lost ops; set under order
 	cleaner  cleaner
+	demands  detach.Group // of Reclaim and Rewrite
 	watchers sync.WaitGroup
 }
 
@@ -274,6 +276,7 @@ func (s *Set) shutDown() error {
 	var lost error
 	if !s.readOnly {
 		s.cleaner.stop()
+		s.demands.Wait()
 		_ = s.finish(context.Background()) // Open can do without, and the log reports its own failure
 		lost = s.takeLoss(nil)
 	}

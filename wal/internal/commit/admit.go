@@ -53,9 +53,15 @@ func (l *Line) overcome(ctx context.Context, o *obstacle, t *try) error {
 	case obstacleAppend:
 		_ = l.wait(ctx, wantDurable(ctx, o.seq)) // the error is of the other append
 	case obstacleEnd:
-		end, err := l.findEnd(o)
+		var end *backEnd
+		err := l.detached.Do(ctx, func() (err error) {
+			end, err = l.findEnd(o)
+			return err
+		})
+		if err != nil {
+			return err
+		}
 		t.end = end
-		return err
 	}
 	return ctx.Err()
 }

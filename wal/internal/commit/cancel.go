@@ -17,18 +17,3 @@ func (l *Line) awaitRoom(ctx context.Context) {
 	}
 	l.room.Wait()
 }
-
-// detach returns the result of work. If ctx ends first, detach returns its error, and work goes on.
-func detach(ctx context.Context, work func() error) error {
-	if ctx.Done() == nil {
-		return work()
-	}
-	result := make(chan error, 1)
-	go func() { result <- work() }()
-	select {
-	case err := <-result:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}

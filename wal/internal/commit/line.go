@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/detach"
 	"github.com/tidemark/tidemark/internal/spin"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
@@ -155,8 +156,9 @@ type Line struct {
 		retention retention
 		due       due // what the flusher must do
 	}
-	room    sync.Cond // on mu: an append that waits for room, or a truncation, may go on
-	flusher flusher
+	room     sync.Cond // on mu: an append that waits for room, or a truncation, may go on
+	flusher  flusher
+	detached detach.Group // of findEnd and Upkeep.Until
 }
 
 // New returns the Line of a log that t writes and ch shows to readers. It starts a goroutine, which

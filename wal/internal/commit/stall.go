@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tidemark/tidemark/internal/detach"
 	"github.com/tidemark/tidemark/wal/internal/tail"
 )
 
@@ -81,7 +82,7 @@ func (l *Line) findSpace(ctx context.Context, size int64, misses uint64) error {
 	if err != nil {
 		return err
 	}
-	return detach(ctx, func() error { return l.search(t, size) })
+	return detach.Run(ctx, func(*detach.Caller) error { return l.search(t, size) })
 }
 
 // search is the turn of findSpace.

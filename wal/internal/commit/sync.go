@@ -78,6 +78,7 @@ func (l *Line) Close() error {
 	l.settle(t, want{seq: nothing})
 	l.flusher.end(l)
 	l.endWatches()
+	l.detached.Wait()
 
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -15,6 +15,11 @@ type Upkeep struct{ line *Line }
 // Upkeep returns the Upkeep of the log.
 func (l *Line) Upkeep() Upkeep { return Upkeep{l} }
 
+// Until returns the result of work. If ctx ends first, Until returns its error, and work goes on. Close waits for it.
+func (u Upkeep) Until(ctx context.Context, work func() error) error {
+	return u.line.detached.Do(ctx, work)
+}
+
 // Rotate ends the newest segment and begins another, unless the newest is empty: see [tail.Tail.Used]. It returns once
 // all earlier appends are durable. After ErrNoSpace or ErrNotReady the segment goes on.
 func (u Upkeep) Rotate() error {

@@ -1,0 +1,4 @@
+package archive
+
+// DirOn is Dir on another file system.
+var DirOn = dirOn
