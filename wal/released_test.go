@@ -2,6 +2,7 @@ package wal_test
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -125,4 +126,17 @@ func TestAReleasedLogWithTheNoteOfATruncationOpensWhole(t *testing.T) {
 		want = append(want, "new")
 		require.NoError(t, l.Close())
 	}
+}
+
+// The log of the sample is a restored one. After its backup with ten records, the writer has kept two, appended three, and
+// dropped the segment that began with the truncation. So only the fields HISTORY and TRUNCATION explain that.
+func TestAReleasedBackupFollowsTheTruncationThatAnOpeningNames(t *testing.T) {
+	dir := sample.Unpack(t, "ee91003e-past", "eb11dbe09e28c3608fabd546c157e3fc2027eef43211e9a08148972275a1695d")
+	l, err := wal.Open(filepath.Join(dir, "log"), &wal.Options{MustExist: true, Recovery: wal.Paranoid})
+	require.NoError(t, err)
+	defer l.Close()
+	require.Equal(t, []wal.LSN{4, 5}, []wal.LSN{l.FirstLSN(), l.LastLSN()})
+	last, err := l.Checkpoint(filepath.Join(dir, "backup"))
+	require.NoError(t, err)
+	require.EqualValues(t, 5, last)
 }

@@ -520,6 +520,26 @@ func TestCheckpointHasTheStateAtEachStepOfASave(t *testing.T) {
 	})
 }
 
+func TestCheckpointFollowsASaveThatHasFailed(t *testing.T) {
+	eachOriginal(t, func(t *testing.T, o *original) {
+		for range 30 { // the chunks of the failed save reach beyond the next one
+			require.NoError(t, o.write())
+		}
+		o.close()
+		o.open("log")
+		var backupErr error
+		o.midway = func() error {
+			backupErr = o.Checkpoint("copy", nil)
+			return io.ErrShortWrite
+		}
+		require.ErrorIs(t, o.Save(t.Context()), io.ErrShortWrite)
+		require.NoError(t, backupErr)
+		o.midway = func() error { return nil }
+		require.NoError(t, errors.Join(o.write(), o.Save(t.Context()), o.Checkpoint("copy", nil)))
+		require.Equal(t, o.text, o.stateIn(o.log.FS, "copy"))
+	})
+}
+
 func TestCheckpointsRaceWithSaves(t *testing.T) {
 	eachOriginal(t, func(t *testing.T, o *original) {
 		sources := []*wal.Log{o.reader(), o.Log()}

@@ -104,8 +104,13 @@ func TestBadPageBeforeTheSnapshotCostsNothing(t *testing.T) {
 	}
 }
 
-func TestSaveReplacesABadPage(t *testing.T) {
+func TestSaveReplacesABadPage(t *testing.T) { saveReplacesABadPage(t, false) }
+
+func TestSaveReplacesABadPageThatAnArchiveLacks(t *testing.T) { saveReplacesABadPage(t, true) }
+
+func saveReplacesABadPage(t *testing.T, awaitsArchive bool) {
 	onBoth(t, func(t *testing.T, s *site) {
+		s.opts.Log.AwaitArchive = awaitsArchive
 		s.open()
 		s.do(marked("<needed>"))
 		s.open()
@@ -127,8 +132,10 @@ func TestSaveReplacesABadPage(t *testing.T) {
 			require.NoError(t, s.set.Rewrite(t.Context()))
 		}
 		require.NoError(t, s.Checkpoint("backup", nil))
-		s.saveOften()
-		s.survives()
+		if !awaitsArchive {
+			s.saveOften()
+			s.survives()
+		}
 	})
 }
 
