@@ -24,7 +24,7 @@ type Source interface {
 
 // ImportOptions are the options of [Import]. The zero value and a nil pointer are safe defaults.
 type ImportOptions struct {
-	// Log has the options of the new log, as in [Options].
+	// Log has the options of the new log, as in [Options]. The default of FilePerm is 0600.
 	Log wal.Options
 
 	// Snapshots is the snapshot store of the node. Import refuses a source whose term is below
@@ -71,7 +71,9 @@ func Import(ctx context.Context, dir string, src Source, opts *ImportOptions) (_
 		return Imported{}, errors.New("the source is nil")
 	}
 	opts = cmp.Or(opts, &ImportOptions{})
-	dst, err := openLog(dir, opts.Snapshots, opts.Log)
+	o := opts.Log
+	o.FilePerm = cmp.Or(o.FilePerm, 0o600) // dir may be open to more users than the source
+	dst, err := openLog(dir, opts.Snapshots, o)
 	if err != nil {
 		return Imported{}, err
 	}

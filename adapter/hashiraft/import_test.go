@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"os"
+	"runtime"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -34,6 +36,16 @@ func TestImportCopiesEntriesAndKeys(t *testing.T) {
 	require.Equal(t, "x", string(must(s.Get([]byte("name")))))
 	require.EqualValues(t, 3, must(s.GetUint64([]byte("count"))))
 	require.Nil(t, must(s.Get([]byte("absent"))))
+}
+
+func TestImportIntoAnOpenDirectoryStaysPrivate(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.Chmod(dir, 0o755))
+	must(Import(t.Context(), dir, source(t, 1, 9), nil))
+	for _, file := range must(os.ReadDir(dir)) {
+		mode := must(file.Info()).Mode()
+		require.True(t, mode == 0o600 || runtime.GOOS == "windows", "%s: %v", file.Name(), mode)
+	}
 }
 
 func TestImportKeepsAStoreThatIsNoCopy(t *testing.T) {

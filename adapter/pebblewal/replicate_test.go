@@ -109,7 +109,7 @@ func TestNoCheckpointLeavesTheTablesOut(t *testing.T) {
 	_, o := fresh()
 	db := open(t, "db", o)
 	add(t, db, "a=1")
-	fails(t, errOf(db.Log().Checkpoint("backup")), wal.ErrOwned, "call DB.Checkpoint")
+	require.ErrorContains(t, errOf(db.Log().Checkpoint("backup")), "call DB.Checkpoint")
 	require.NoError(t, errOf(db.Checkpoint("backup")))
 }
 

@@ -101,7 +101,11 @@ func importFrom(ctx context.Context, on files.FS, from, to string, opts ImportOp
 	if err := cmp.Or(checkOneLog(on, from), checkNotNested(on, from, to)); err != nil {
 		return Imported{}, err
 	}
-	o, err := (&Options{NoSync: true, DirPerms: dir.Mode().Perm() | 0o700, FilePerms: list[0].perm, Log: opts.Log}).withDefaults()
+	perm := list[0].perm
+	if _, err := on.Stat(to); err == nil { // it may be open to more users than the old directory
+		perm = inEffect(perm, dir.Mode())
+	}
+	o, err := (&Options{NoSync: true, DirPerms: dir.Mode().Perm() | 0o700, FilePerms: perm, Log: opts.Log}).withDefaults()
 	if err != nil {
 		return Imported{}, err
 	}
@@ -115,6 +119,17 @@ func importFrom(ctx context.Context, on files.FS, from, to string, opts ImportOp
 	im := importer{source{on, opts.Format, list}, log, min(importBytes, o.Log.MaxRecordSize), opts.Progress}
 	found, err := im.run(ctx, from, to)
 	return found, cmp.Or(err, log.Close())
+}
+
+// inEffect returns the permissions of a file without those of the users who cannot enter its directory.
+func inEffect(file, dir fs.FileMode) fs.FileMode {
+	if dir&0o010 == 0 {
+		file &^= 0o070
+	}
+	if dir&0o001 == 0 {
+		file &^= 0o007
+	}
+	return file
 }
 
 // importer is one run of Import.

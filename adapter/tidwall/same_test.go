@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -159,5 +160,17 @@ func TestPermissionsAreThoseOfTheOriginal(t *testing.T) {
 		must(Import(t.Context(), theirs, imported, nil))
 		require.Equal(t, modes(theirs), modes(ours))
 		require.Equal(t, modes(theirs), modes(imported))
+	}
+}
+
+func TestImportIntoAnOpenDirectoryStaysPrivate(t *testing.T) {
+	old, to := filepath.Join(t.TempDir(), "old"), t.TempDir()
+	l := must(original.Open(old, &original.Options{DirPerms: 0o700, FilePerms: 0o644}))
+	write(t, l, 1, 1)
+	require.NoError(t, l.Close())
+	must(Import(t.Context(), old, to, nil))
+	for _, path := range pathsIn(to) {
+		mode := must(os.Stat(path)).Mode()
+		require.True(t, mode == 0o600 || mode.IsDir() || runtime.GOOS == "windows", "%s: %v", path, mode)
 	}
 }

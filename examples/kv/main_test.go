@@ -34,7 +34,10 @@ func TestMain(m *testing.M) {
 // kv runs a command on the store in dir.
 func kv(dir string, args ...string) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
-	code = run(append([]string{"-dir", dir}, args...), &out, &errs)
+	if dir != "" {
+		args = append([]string{"-dir", dir}, args...)
+	}
+	code = run(args, &out, &errs)
 	return code, out.String(), errs.String()
 }
 
@@ -105,6 +108,7 @@ func TestBadInputIsToldClearly(t *testing.T) {
 	}{
 		{[]string{store, "get", "nothing"}, 1, `no key "nothing" in `},
 		{[]string{store, "delete", "nothing"}, 1, `no key "nothing" in `},
+		{[]string{store, "-archive", "", "put", "k", "v"}, 2, "want a path"},
 		{[]string{store, "load", absent}, 1, "absent: "},
 		{[]string{store, "load", file, absent}, 1, "absent: "},
 		{[]string{store, "load", other}, 1, "is a directory, want a file"},
