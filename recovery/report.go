@@ -40,7 +40,7 @@ type Report struct {
 	Last    LSN  // newest record
 	Durable LSN  // newest record that the files themselves prove durable
 	Closed  bool // the log was closed in order
-	Copy    bool // it was a backup, a checkpoint or a restored archive that no writer had opened
+	Copy    bool // it was a backup, a restored archive or an import, or has given up records, and its program had not opened it since
 
 	Tail     Tail
 	CutPath  string // the file in which the recovery ends the log; "" if it cuts nothing

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"slices"
 
 	"github.com/tidemark/tidemark/internal/format/kind"
-	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -25,11 +23,15 @@ type admission struct {
 	owns            owner.Kinds // the caller may write to such logs
 	journaled       bool        // the file system has dealt with the journals above dir
 	refusesRestored bool
+	covered         LSN  // Options.CoveredLSN
+	givesUp         bool // the caller has asked to give up records
 	asked           bool // askJournals has run
+	marked          bool // keepMark has made the file
 }
 
 func newAdmission(dir string, o Options, lock vfs.LockedDir) *admission {
 	return &admission{dir: dir, fs: o.FS, owns: owner.Granted(&o.grants), refusesRestored: o.RefuseRestored,
+		covered: o.CoveredLSN, givesUp: o.Recovery == PointInTime,
 		journaled: vfs.KnowsJournals(o.FS) || vfs.KnowsJournals(lock)}
 }
 
@@ -38,21 +40,15 @@ func (a *admission) admit(plan *recovery.Plan) error {
 	has := kind.OfPlan(plan)
 	wants := kind.OfGrant(a.owns)
 	switch {
-	case a.refusesRestored && isRestored(plan):
-		return fmt.Errorf("%w, or repaired with a loss: a raft node in %s would have lost votes and entries, and must join its group again as a new node. "+
-			"If no other node is left, set the adapter's option AcceptRestored", ErrRestored, a.dir)
 	case !has.Admits(a.owns):
 		return fmt.Errorf("%w: %s has %s: %s, or set Options.ReadOnly", ErrOwned, a.dir, has.Name, has.HowToOpen)
 	case wants.OnDamage == kind.Passes && wants.BlankMeta != nil && has != wants && !a.mayBecome(wants, plan): // that caller would give up another's records
 		return fmt.Errorf("%w: the log in %s is no %s: choose another directory", ErrOwned, a.dir, wants.ID)
 	}
+	if err := a.refuseMarked(plan); err != nil {
+		return err
+	}
 	return a.askJournals(plan)
-}
-
-// isRestored reports whether the log is in an earlier state than it once was, and no program has accepted that.
-func isRestored(plan *recovery.Plan) bool {
-	strays := plan.Report.Strays
-	return plan.Front.Ended && slices.Contains(strays, restoremark.Restored) || slices.Contains(strays, restoremark.GivingUp)
 }
 
 // mayBecome reports whether a log without a meta of kind k is empty, or has lost all such metas.
@@ -109,13 +105,10 @@ func (a *admission) mayCreate() error {
 	return nil
 }
 
-// removeStaleMarks removes the marks that a crash has left in a log that admit has accepted. If that fails, the next Open does.
-func (a *admission) removeStaleMarks(plan *recovery.Plan) {
+// removeJournalMark removes the mark that a crash has left in a log that admit has accepted. If that fails, the next Open does.
+func (a *admission) removeJournalMark(plan *recovery.Plan) {
 	if plan.JournalMark != "" && plan.JournalMark != redo.SelfMark && !a.journaled {
 		_ = a.fs.Remove(filepath.Join(a.dir, plan.JournalMark))
-	}
-	if a.owns&owner.Tool == 0 && slices.Contains(plan.Report.Strays, restoremark.GivingUp) {
-		_ = a.fs.Remove(filepath.Join(a.dir, restoremark.GivingUp))
 	}
 }
 

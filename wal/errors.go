@@ -66,9 +66,9 @@ var (
 	// wal/journal. The text says how to get them. Nothing has changed.
 	ErrNeedsJournal = redo.ErrNeedsJournal
 
-	// ErrRestored: the log comes from an archive, or walctl has given up records of it, and Options.RefuseRestored is set.
-	// Nothing has changed.
-	ErrRestored = errors.New("the log was restored from an archive")
+	// ErrRestored: the log may be in an earlier state than it once was, and the caller must not go on from there: see
+	// Options.RefuseRestored and CoveredLSN. Nothing has changed. "walctl accept DIR" lets it go on.
+	ErrRestored = errors.New("the log was restored from a copy, or has given up records")
 
 	// ErrReadOnly: the log was opened with Options.ReadOnly.
 	ErrReadOnly = errors.New("wal: read-only")

@@ -35,7 +35,8 @@ import (
 //   - [ErrLocked]: another Log has the directory open for writing.
 //   - [ErrOwned]: another package owns the log, such as streams, queue or an adapter. The error says how to open it.
 //   - [ErrNeedsJournal]: the log is not whole without its journal.
-//   - [ErrRestored]: the log was restored or has given up records, and Options.RefuseRestored is set.
+//   - [ErrRestored]: the log is a copy or has given up records, and Options.RefuseRestored is set. Or
+//     Options.CoveredLSN would undo a restore.
 //   - [CorruptError]: durable data is damaged. The error has the path, the offset and the LSN.
 //     Restore a copy, or open the log with [PointInTime] to keep the records before the damage. A
 //     raft node that does one of these must join its group again as a new node. See also
@@ -220,7 +221,10 @@ func settle(dir string, o Options, lock vfs.LockedDir, admission *admission) (pl
 		if err == nil && meta == nil && (p.Report.MetaUnknown || givesUp) {
 			meta = blankMeta(kind.OfGrant(admission.owns), o.codec(), p.Front.First)
 		}
-		return err
+		if err != nil || p.Refusal() != nil {
+			return err
+		}
+		return admission.keepMark(p)
 	}
 	plan, err = recovery.SettleIf(recovery.Config{FS: lock, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN,
 		KeepLSNs: !o.ReuseLSNs, CoveredLSN: o.CoveredLSN, PassDamage: o.PassDamage}, admit)
@@ -237,7 +241,8 @@ func settle(dir string, o Options, lock vfs.LockedDir, admission *admission) (pl
 		err = makeFront(dir, o, lock, plan)
 	}
 	if err == nil {
-		admission.removeStaleMarks(plan)
+		admission.removeJournalMark(plan)
+		err = admission.endMark(plan)
 	}
 	return plan, meta, err
 }
@@ -331,6 +336,7 @@ func newLog(dir string, o Options) *Log {
 // note makes the report of Open from plan.
 func (l *Log) note(plan *recovery.Plan) {
 	l.report = plan.Report
+	l.report.Copy = isMarked(plan)
 	for _, e := range plan.Report.Unreadable {
 		l.chain.Sectors.Note(e)
 	}

@@ -202,6 +202,9 @@ type Options struct {
 	// need. The next append gets the LSN CoveredLSN+1, and Report.Covered says that this has
 	// happened. Open then needs space for a segment, and returns ErrNoSpace if there is none.
 	//
+	// A newer state would undo the restore of an archive, or an import with -to. So Open then returns
+	// ErrRestored. To keep the newer state, run "walctl accept", or open the log once without CoveredLSN.
+	//
 	// The saved state must be durable before Open, with its name in the directory, and no other
 	// process may replace it meanwhile. With ReadOnly, Open ignores CoveredLSN: a log that ends
 	// before it has nothing to replay.
@@ -262,9 +265,9 @@ type Options struct {
 	// default a TruncateFront before Start may delete records that the archive lacks.
 	AwaitArchive bool
 
-	// RefuseRestored makes Open return ErrRestored for a log that package archive has restored, or in which
-	// walctl has given up records, until a program has opened it for writing. Set it if an older state does harm,
-	// as in a raft node. By default such a log opens like any other.
+	// RefuseRestored makes Open return ErrRestored for a backup, a restored archive, an import, and a log in
+	// which walctl has given up records. That ends with "walctl accept", or with an Open for writing that lacks
+	// the option. Set it if an older state does harm. The adapters for raft set it themselves.
 	RefuseRestored bool
 
 	// Codec compresses and encrypts the records. By default the log stores them as they are. Once a

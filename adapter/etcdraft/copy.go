@@ -7,18 +7,25 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 )
 
 // This file is about a node that starts from a copy.
 
-// warnOfCopy tells the operator if Open has found log to be a copy. A program without a logger must not miss that.
-func warnOfCopy(log *wal.Log, logger *slog.Logger) {
-	if r := log.Recovery(); r.Copy {
-		cmp.Or(logger, slog.Default()).Warn("etcdraft: the node starts from a backup or a repaired log, and may have lost votes and entries. "+
-			"If other nodes of its group have run meanwhile, stop it, and let it join again as a new node", "dir", r.Dir)
+// warnOfCopy tells the operator that the option AcceptRestored has had an effect.
+func warnOfCopy(logger *slog.Logger, dir string) {
+	cmp.Or(logger, slog.Default()).Warn("etcdraft: the node starts from a backup or a repaired log, and may have lost votes and entries. "+
+		"If other nodes of its group have run meanwhile, stop it, and let it join again as a new node", "dir", dir)
+}
+
+// acceptCopy ends the marks of all groups. Without the option AcceptRestored, streams.Open has refused a set with one.
+func (g *Groups) acceptCopy() error {
+	all := g.set.Streams()
+	if g.set.CheckRestored(all...) == nil {
+		return nil
 	}
+	warnOfCopy(g.options.Log.Logger, g.dir)
+	return g.set.AcceptRestored(all...)
 }
 
 // asideExt ends the name of a file that the log has set aside.

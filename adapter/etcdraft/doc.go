@@ -105,9 +105,9 @@
 // Raft panics if it cannot read an entry, or if the snapshot is damaged. It also panics if it reads
 // a closed storage, so stop the node first.
 //
-// Never start a node on an older copy of its directory, or on an empty one in its place. It has
-// forgotten entries and votes that other nodes rely on. Remove it from the group, and add it under
-// a new id. Options.Log.MustExist makes a missing directory an error.
+// A node that starts on an older copy of its directory, or on an empty one, has forgotten entries and votes that other
+// nodes rely on. Remove it from the group, and add it under a new id. Open refuses a backup, a restore and an import
+// with [wal.ErrRestored]. It cannot tell a copy by cp from a move. Options.Log.MustExist makes a missing directory an error.
 //
 // # Many groups
 //

@@ -79,7 +79,6 @@ func openGroups(dir string, o Options) (g *Groups, err error) {
 	} else if err != nil {
 		return nil, err
 	}
-	warnOfCopy(set.Log(), o.Log.Logger)
 	if lost := set.Nameless(); len(lost) > 0 { // Create would take a lost group for a new one
 		_ = set.Close() // nothing was written to it
 		return nil, fmt.Errorf("%w: a group has lost its name and may have lost its vote: see the stream %q. Join all groups again as "+
@@ -88,7 +87,11 @@ func openGroups(dir string, o Options) (g *Groups, err error) {
 	}
 	g = &Groups{set: set, dir: dir, options: o, maintenance: make(turn, 1)}
 	g.close, g.mu.open = sync.OnceValue(g.shutDown), map[*streams.Stream]*Storage{}
-	if err := g.removeOrphans(); err != nil {
+	err = g.removeOrphans()
+	if err == nil {
+		err = g.acceptCopy()
+	}
+	if err != nil {
 		_ = set.Close() // err is the one to report
 		return nil, err
 	}

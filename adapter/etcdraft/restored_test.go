@@ -1,6 +1,7 @@
 package etcdraft_test
 
 import (
+	"errors"
 	"log/slog"
 	"path/filepath"
 	"strings"
@@ -8,8 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
+	"github.com/tidemark/tidemark/wal/streams"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -49,7 +52,7 @@ func cp(d *waltest.Disk, from string) {
 	}
 }
 
-func TestNodeFromABackupWarnsOnceAndIsDurable(t *testing.T) {
+func TestNodeFromABackupNeedsOneConsentAndIsDurable(t *testing.T) {
 	var lines strings.Builder
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.NewTextHandler(&lines, nil)))
@@ -61,10 +64,22 @@ func TestNodeFromABackupWarnsOnceAndIsDurable(t *testing.T) {
 		d = d.State().Oldest().Disk()
 		require.NoError(t, d.Rename(dir, "old"))
 		cp(d, "copy")
-		k.open(t, on(d))
+		require.ErrorIs(t, errOf(k.try(on(d))), wal.ErrRestored)
+		accepting := on(d)
+		accepting.AcceptRestored = true
+		k.open(t, accepting)
 		require.Equal(t, want, dump(k.open(t, on(d.State().Oldest().Disk()))))
 		require.Equal(t, 1, strings.Count(lines.String(), "join again as a new node"), "the start from a backup is silent")
 	})
+}
+
+func TestGroupsRefuseACopyThatAnotherProgramHasOpened(t *testing.T) {
+	d := waltest.New(512)
+	o := &etcdraft.Options{Log: wal.Options{FS: d.FS()}, Files: d}
+	g := must(etcdraft.OpenGroups("groups", o))
+	require.NoError(t, errors.Join(g.Create("a"), g.Checkpoint("copy"), g.Close()))
+	require.NoError(t, must(streams.Open("copy", &streams.Options{Log: o.Log})).Close())
+	require.ErrorIs(t, errOf(etcdraft.OpenGroups("copy", o)), wal.ErrRestored)
 }
 
 func TestBackupOverANodeDeletesNoSnapshot(t *testing.T) {
@@ -77,6 +92,7 @@ func TestBackupOverANodeDeletesNoSnapshot(t *testing.T) {
 		cp(d, "copy")
 		var lines strings.Builder
 		o := on(d)
+		o.AcceptRestored = true
 		o.Log.Logger = slog.New(slog.NewTextHandler(&lines, nil))
 		require.NoError(t, k.open(t, o).Close())
 		require.NoError(t, errOf(d.Stat(newer+".quarantined")), "the newer snapshot is deleted")

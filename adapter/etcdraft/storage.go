@@ -48,10 +48,11 @@ type Options struct {
 	// above the size of your snapshots. 0: 1/64 of SegmentSize, by default 1 MiB; negative: nothing.
 	Log wal.Options
 
-	// AcceptRestored lets a node start from a log that an archive has restored. That is safe only if no
-	// other node of its group is left. Without it, the error is [wal.ErrRestored].
+	// AcceptRestored lets a node start from a backup, a restored archive, an import, or a log that has given up records.
+	// The node may then vote twice, and lose committed entries. That is safe only if no other node of its group is
+	// left, or if it has not run since the copy was made. By default the error is [wal.ErrRestored].
 	//
-	// A node that starts from a backup needs no option. It logs a warning to Log.Logger, or else to slog.Default.
+	// Prefer "walctl accept DIR", which counts once. An option that stays set accepts the next copy too.
 	AcceptRestored bool
 
 	// Files is the file system of the snapshots; nil: the operating system. Set both Files and
@@ -187,7 +188,9 @@ func open(dir string, o Options) (s *Storage, err error) {
 	if err != nil {
 		return nil, err
 	}
-	warnOfCopy(log, o.Log.Logger)
+	if log.Recovery().Copy {
+		warnOfCopy(o.Log.Logger, dir)
+	}
 	lent := owner.Lend(log, fmt.Errorf("etcdraft: %w: append with Save, and truncate with Compact", wal.ErrOwned))
 	s = newStorage(lent, ownLog{log}, dir, &o)
 	st, err := s.loadState()

@@ -59,6 +59,7 @@
 //   - [wal.ErrCorrupt]: durable data is damaged. Stop the node and run walctl repair. If that is not
 //     enough, remove the node from the cluster, and add an empty one with a new ID.
 //
-// Never start a node on an older copy of its store, nor on one that has lost entries. It could vote
-// twice in one term, or for a leader that lacks committed entries.
+// A node on an older copy of its store could vote twice in one term, or for a leader that lacks committed entries. So
+// Open and OpenStream refuse a backup, a restore and an import with [wal.ErrRestored]. They cannot tell a copy by cp
+// from a move.
 package hashiraft

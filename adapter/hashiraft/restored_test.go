@@ -2,7 +2,6 @@ package hashiraft
 
 import (
 	"errors"
-	"io"
 	"log/slog"
 	"strings"
 	"testing"
@@ -33,34 +32,44 @@ func TestStoreOpensARestoredLogOnlyWithAcceptRestored(t *testing.T) {
 	require.NoError(t, s.Close())
 }
 
-func TestStoreFromABackupWarnsOnce(t *testing.T) {
+func TestStoreFromABackupNeedsOneConsent(t *testing.T) {
 	var lines strings.Builder
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.NewTextHandler(&lines, nil)))
 	o := wal.Options{FS: wal.NewMemFS()}
-	for name, open := range map[string]func(dir string) (*wal.Log, io.Closer){
-		"alone": func(dir string) (*wal.Log, io.Closer) {
-			s, err := Open(dir, nil, &Options{Log: o})
-			require.NoError(t, err)
-			return s.Log(), s
+	for name, run := range map[string]func(dir string, accepts bool, use func(*Store)) error{
+		"alone": func(dir string, accepts bool, use func(*Store)) error {
+			s, err := Open(dir, nil, &Options{Log: o, AcceptRestored: accepts})
+			if err != nil {
+				return err
+			}
+			use(s)
+			return s.Close()
 		},
-		"in a set": func(dir string) (*wal.Log, io.Closer) {
+		"in a set": func(dir string, accepts bool, use func(*Store)) error {
 			set, err := streams.Open(dir, &streams.Options{Log: o})
 			require.NoError(t, err)
-			s, err := OpenStream(set, "group", nil, nil)
-			require.NoError(t, err)
-			require.NoError(t, s.Close())
-			return set.Log(), set
+			defer set.Close()
+			s, err := OpenStream(set, "group", nil, &StreamOptions{AcceptRestored: accepts})
+			if err != nil {
+				return err
+			}
+			use(s)
+			return s.Close()
 		},
 	} {
 		lines.Reset()
-		log, node := open(name)
-		_, err := log.Checkpoint(name + " copy")
-		require.NoError(t, errors.Join(err, node.Close()))
+		copied := name + " copy"
+		require.NoError(t, run(name, false, func(s *Store) {
+			_, err := s.Log().Checkpoint(copied)
+			require.NoError(t, err)
+		}))
 		for range 2 {
-			_, node = open(name + " copy")
-			require.NoError(t, node.Close())
+			require.ErrorIs(t, run(copied, false, nil), wal.ErrRestored, name)
 		}
-		require.Equal(t, 1, strings.Count(lines.String(), "join again as a new node"), "%s: the start from a backup is silent", name)
+		for _, accepts := range []bool{true, false, true} {
+			require.NoError(t, run(copied, accepts, func(*Store) {}), name)
+		}
+		require.Equal(t, 1, strings.Count(lines.String(), "join again as a new node"), name)
 	}
 }

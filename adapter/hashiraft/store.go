@@ -2,7 +2,6 @@ package hashiraft
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -40,10 +39,11 @@ type Options struct {
 	// Open refuses ReadOnly, CoveredLSN, PointInTime, and any policy other than SyncAlways.
 	Log wal.Options
 
-	// AcceptRestored lets a node start from a log that an archive has restored. That is safe only if no
-	// other node of its group is left. Without it, the error is [wal.ErrRestored].
+	// AcceptRestored lets a node start from a backup, a restored archive, an import, or a log that has given up records.
+	// The node may then vote twice, and lose committed entries. That is safe only if no other node of its group is
+	// left, or if it has not run since the copy was made. By default the error is [wal.ErrRestored].
 	//
-	// A node that starts from a backup needs no option. It logs a warning to Log.Logger, or else to slog.Default.
+	// Prefer "walctl accept DIR", which counts once. An option that stays set accepts the next copy too.
 	AcceptRestored bool
 }
 
@@ -98,7 +98,9 @@ func Open(dir string, snapshots raft.SnapshotStore, opts *Options) (_ *Store, er
 	if err != nil {
 		return nil, err
 	}
-	warnOfCopy(s.Log(), o.Logger)
+	if s.Log().Recovery().Copy {
+		warnOfCopy(o.Logger, slog.String("dir", dir))
+	}
 	if err := s.start(opts.Log.MustExist); err != nil {
 		_ = s.log.Close()
 		return nil, err
@@ -106,14 +108,10 @@ func Open(dir string, snapshots raft.SnapshotStore, opts *Options) (_ *Store, er
 	return s, nil
 }
 
-// warnOfCopy tells the operator if Open has found log to be a copy. A program without a logger must not miss that.
-func warnOfCopy(log *wal.Log, logger *slog.Logger, attrs ...slog.Attr) {
-	if r := log.Recovery(); r.Copy {
-		cmp.Or(logger, slog.Default()).LogAttrs(context.Background(), slog.LevelWarn,
-			"hashiraft: the node starts from a backup or a repaired log, and may have lost votes and entries. "+
-				"If other nodes of its group have run meanwhile, stop it, and let it join again as a new node",
-			append(attrs, slog.String("dir", r.Dir))...)
-	}
+// warnOfCopy tells the operator that the option AcceptRestored has had an effect.
+func warnOfCopy(logger *slog.Logger, where slog.Attr) {
+	cmp.Or(logger, slog.Default()).Warn("hashiraft: the node starts from a backup or a repaired log, and may have lost votes and entries. "+
+		"If other nodes of its group have run meanwhile, stop it, and let it join again as a new node", where)
 }
 
 // roomForVotes is the default of KeepFree, in bytes. Raft panics if it cannot store a term.

@@ -1,6 +1,7 @@
 package hashiraft
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -18,6 +19,9 @@ type StreamOptions struct {
 	// MustExist makes OpenStream return fs.ErrNotExist instead of creating a store. Set it if the
 	// group has run on this node before: an empty store has forgotten its vote.
 	MustExist bool
+
+	// AcceptRestored is Options.AcceptRestored for this stream alone.
+	AcceptRestored bool
 }
 
 // OpenStream opens the store of one raft group in the named stream of set, or creates it. The stores
@@ -33,14 +37,15 @@ type StreamOptions struct {
 // refuses a set with AcceptLoss, ReadOnly, PointInTime, or any policy other than SyncAlways.
 //
 // If another store has the stream open, the error is [wal.ErrLocked]. If the stream has the data of
-// another program, it is [ErrForeign]. The other errors are fs.ErrNotExist, as in Open, and those of
+// another program, it is [ErrForeign]. If the set is a copy, it is [wal.ErrRestored]. The other errors are fs.ErrNotExist, as in Open, and those of
 // [streams.Set.Create]. While the set has [streams.Set.Nameless] streams, OpenStream creates no store, and returns [wal.ErrCorrupt].
 func OpenStream(set *streams.Set, name string, snapshots raft.SnapshotStore, opts *StreamOptions) (_ *Store, err error) {
 	defer wrap(&err, fmt.Sprintf("open stream %.255q", name))
 	if set == nil {
 		return nil, errors.New("the set is nil")
 	}
-	o, mustExist := set.Options(), opts != nil && opts.MustExist
+	opts = cmp.Or(opts, &StreamOptions{})
+	o, mustExist := set.Options(), opts.MustExist
 	if o.AcceptLoss {
 		return nil, errors.New("Options.AcceptLoss of the set gives up entries and votes that other nodes rely on")
 	}
@@ -55,9 +60,8 @@ func OpenStream(set *streams.Set, name string, snapshots raft.SnapshotStore, opt
 	s := &Store{log: st, snapshots: snapshots, maxBatch: o.Log.MaxRecordSize}
 	st.Stream, err = set.Stream(name)
 	if err == nil {
-		warnOfCopy(set.Log(), o.Log.Logger, slog.String("stream", name))
-	}
-	if errors.Is(err, fs.ErrNotExist) && !mustExist {
+		err = st.admitCopy(opts.AcceptRestored)
+	} else if errors.Is(err, fs.ErrNotExist) && !mustExist {
 		if err = s.checkNew(); err == nil {
 			st.Stream, err = st.create()
 		}
@@ -71,6 +75,16 @@ func OpenStream(set *streams.Set, name string, snapshots raft.SnapshotStore, opt
 		return nil, err
 	}
 	return s, nil
+}
+
+// admitCopy returns wal.ErrRestored if the stream is marked as a copy, unless the user accepts that.
+func (st *stream) admitCopy(accepts bool) error {
+	err := st.set.CheckRestored(st.Stream)
+	if err == nil || !accepts {
+		return err
+	}
+	warnOfCopy(st.set.Options().Log.Logger, slog.String("stream", st.name))
+	return st.set.AcceptRestored(st.Stream)
 }
 
 // address names a stream, which may not exist yet.

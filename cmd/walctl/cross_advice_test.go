@@ -60,12 +60,12 @@ func TestAdviceWarnsOfALostVoteAndTheNodeWantsConsent(t *testing.T) {
 	spoil(t, fsys, "five")
 	warnings := obey(t, fsys, dir)
 	require.Contains(t, warnings, "lose its newest term and vote")
-	require.Contains(t, warnings, "AcceptRestored")
+	require.Contains(t, warnings, "walctl accept")
 	require.ErrorIs(t, startNode(fsys, dir), wal.ErrRestored)
 
 	answers(t, fsys, "rotate log", exitSound, "")
 	answers(t, fsys, "repair log", exitSound, "")
-	answers(t, fsys, "verify log", exitSound, "AcceptRestored")
+	answers(t, fsys, "verify log", exitSound, "walctl accept")
 	require.ErrorIs(t, startNode(fsys, dir), wal.ErrRestored, "walctl is not the owner")
 
 	require.NoError(t, open(t, fsys).Close())
@@ -127,23 +127,6 @@ func TestVerifyCallsNoLogSoundThatItsNodeRefuses(t *testing.T) {
 	answers(t, fsys, "repair log", exitCorrupt, "restore a backup")
 }
 
-func TestImportMarksOnlyALogThatHasLostSomething(t *testing.T) {
-	fsys := voter(t)
-	answers(t, fsys, "export log whole", exitSound, "")
-	spoil(t, fsys, "two")
-	answers(t, fsys, "recover log gap", exitCorrupt, "")
-	for line, want := range map[string]error{
-		"import whole new":            nil,
-		"import -from 3 gap new":      nil,
-		"import -to 5 whole new":      wal.ErrRestored,
-		"import -keep-to-gap gap new": wal.ErrRestored,
-	} {
-		fsys := fsys.Clone()
-		answers(t, fsys, line, exitSound, "")
-		require.ErrorIs(t, startNode(fsys, "new"), want, line)
-	}
-}
-
 // The segment before it has no seal, and the next file is unused. So only FRONT shows the loss.
 func TestLostNewestSegmentIsMissing(t *testing.T) {
 	inStillTime(t, func(t *testing.T) {
@@ -158,22 +141,15 @@ func TestLostNewestSegmentIsMissing(t *testing.T) {
 	})
 }
 
-func TestImportKeepsWhatMarksACopyOfANode(t *testing.T) {
+func TestEachImportMarksANode(t *testing.T) {
 	fsys := voter(t)
-	answers(t, fsys, "backup log backup", exitSound, "")
-	spoil(t, fsys, "five")
-	obey(t, fsys, dir)
 	for _, save := range []string{"export", "export -json", "recover"} {
-		fsys := fsys.Clone()
-		answers(t, fsys, save+" log out", exitSound, "")
-		answers(t, fsys, "import out new", exitSound, "AcceptRestored")
-		require.ErrorIs(t, startNode(fsys, "new"), wal.ErrRestored, "%s takes the mark away", save)
-
-		answers(t, fsys, save+" backup saved", exitSound, "")
-		answers(t, fsys, "import saved copy", exitSound, "")
-		l := must(wal.Open("copy", asAdapter(wal.Options{FS: fsys, RefuseRestored: true})))
-		require.True(t, l.Recovery().Copy, save)
-		require.NoError(t, l.Close())
+		for _, flags := range []string{"", "-from 3 ", "-to 5 "} {
+			fsys := fsys.Clone()
+			answers(t, fsys, save+" log out", exitSound, "")
+			answers(t, fsys, "import "+flags+"out new", exitSound, "walctl accept new")
+			require.ErrorIs(t, startNode(fsys, "new"), wal.ErrRestored, save, flags)
+		}
 	}
 }
 

@@ -45,7 +45,7 @@ func isAsked(c *command) bool {
 	for _, s := range sections[:2] {
 		for _, other := range s.commands {
 			if c == other {
-				return c == &importCommand
+				return c == &importCommand || c == &acceptCommand
 			}
 		}
 	}

@@ -126,7 +126,7 @@ func inJSON(line string) string {
 }
 
 // otherGoldens are the commands that need no plain log, or the disk itself. They have goldens of their own.
-var otherGoldens = []string{"archive", "history", "restore", "drop", "consumers", "doctor", "fsync-test", "help", "man", "completion", "version"}
+var otherGoldens = []string{"archive", "history", "restore", "accept", "drop", "consumers", "doctor", "fsync-test", "help", "man", "completion", "version"}
 
 func TestEveryCommandHasAGolden(t *testing.T) {
 	shown := slices.Concat(looks, saves, changes, otherGoldens)

@@ -92,7 +92,7 @@ type dropLine struct {
 }
 
 const lostVoteNote = "A raft node among them may have lost its vote. It must join its group again as a new node, " +
-	"and refuses to start without its option AcceptRestored."
+	"and refuses to start until you run walctl accept on its directory."
 
 func (l dropLine) String() string {
 	if l.Dropped && l.isServer {

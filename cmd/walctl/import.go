@@ -55,6 +55,8 @@ If the log is that of an etcdraft node, import also writes its snapshot file. It
 refuses to make a log with which the node cannot start. If IN has no whole snapshot,
 pass -snapshot with that file from the old directory or from a backup.
 
+The new log is marked as a copy. A raft node refuses it until you run "walctl accept".
+
 The files get their owner and mode from DIR, as after Open. If you are root, first
 create DIR for the user of the program.`,
 	examples: []example{
@@ -110,7 +112,10 @@ func (l importedLine) String() string {
 	if l.OldMeta && l.Kind.LostMeta != "" {
 		s += "\n" + l.Kind.LostMeta
 	}
-	if l.IsMarked && l.Kind.Consent != "" {
+	switch {
+	case l.Kind.OnCopy == kind.Stops, l.Kind.HasStreams:
+		s += "\n" + l.Kind.Refusal(l.Dir)
+	case l.HasLost && l.Kind.Consent != "":
 		s += "\n" + l.Kind.Consent
 	}
 	if l.Kind != kind.Plain {

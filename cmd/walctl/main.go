@@ -152,6 +152,7 @@ var sections = []section{
 		&importCommand,
 		&repairCommand,
 		&backupCommand,
+		&acceptCommand,
 	}},
 	{"Archive", []*command{
 		&archiveCommand,

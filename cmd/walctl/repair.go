@@ -67,7 +67,7 @@ with exactly the range that repair has printed, and one of these:
 Run "walctl recover" before that. It saves the records after the damage too.
 
 The log is then marked as restored. A raft node may have lost its vote, so it refuses
-that log until its option AcceptRestored is set.
+that log until you run "walctl accept".
 
 repair refuses such a recovery if the owner of the log would refuse the result, as a state
 machine does after damage to its snapshot. For a machine in a set of streams, also pass

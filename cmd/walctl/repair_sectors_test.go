@@ -455,7 +455,7 @@ func TestAKindThatNeedsAllRecordsEndsAtABadSector(t *testing.T) {
 		_, mem := longLog(t, metaOf["hashiraft"])
 		fsys := sectorWith(t, mem, "<48>").on(mem)
 		answers(t, fsys, "repair -accept-loss 46-50 log", exitError, "cannot go on after a gap")
-		require.Contains(t, obey(t, fsys, dir), "AcceptRestored")
+		require.Contains(t, obey(t, fsys, dir), "walctl accept")
 		require.ErrorIs(t, startNode(fsys, dir), wal.ErrRestored)
 		answers(t, fsys, "verify log", exitSound, "records 11 to 45")
 	})

@@ -32,7 +32,7 @@ var diagram = []row{
 	{"cmd/walctl/internal/archiving", "cmd/walctl/internal/bucket cmd/walctl/internal/content cmd/walctl/internal/keyring " +
 		"cmd/walctl/internal/logdir cmd/walctl/internal/outfile cmd/walctl/internal/progress internal/human internal/format/kind " +
 		"internal/vfs recovery segment wal wal/archive"},
-	{"cmd/walctl/internal/edit", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
+	{"cmd/walctl/internal/edit", "internal/format/restoremark cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"internal/human internal/format/kind internal/owner recovery segment wal wal/queue"},
 	{"cmd/walctl/internal/compare", "cmd/walctl/internal/logdir segment"},
 	{"cmd/walctl/internal/logmap", "cmd/walctl/internal/census cmd/walctl/internal/content cmd/walctl/internal/logdir " +
@@ -94,13 +94,13 @@ var diagram = []row{
 	{"wal/archive", "internal/detach wal wal/internal/chansync wal/internal/inner wal/streams internal/format/archivefile " +
 		"internal/format/codec internal/format/kind internal/format/machinefmt internal/format/restoremark " +
 		"internal/format/streamop recovery segment internal/vfs"},
-	{"wal/queue", "internal/detach wal wal/internal/chansync wal/internal/inner wal/internal/reserve internal/format/queuefmt segment " +
+	{"wal/queue", "internal/format/restoremark internal/detach wal wal/internal/chansync wal/internal/inner wal/internal/reserve internal/format/queuefmt segment " +
 		"internal/owner internal/spin internal/vfs"},
 	{"wal/machine", "internal/detach wal wal/internal/chansync wal/internal/inner wal/internal/reserve wal/internal/savewatch wal/streams " +
 		"internal/format/machinefmt segment internal/owner internal/spin internal/vfs"},
 	{"wal/journal", "wal wal/internal/chansync wal/internal/inner wal/internal/redo internal/format/kind " +
 		"internal/format/restoremark recovery segment internal/human internal/owner internal/vfs"},
-	{"wal/streams", "internal/detach wal wal/internal/chansync wal/internal/inner internal/format/codec internal/format/machinefmt " +
+	{"wal/streams", "internal/format/kind internal/format/restoremark internal/detach wal wal/internal/chansync wal/internal/inner internal/format/codec internal/format/machinefmt " +
 		"internal/format/streamop segment internal/owner internal/spin"},
 	{"wal/waltest", "wal wal/files wal/internal/chansync wal/internal/savewatch internal/vfs internal/vfs/memfs"},
 	{"wal/internal/reserve", "wal wal/internal/inner segment internal/vfs"},
@@ -123,7 +123,8 @@ var diagram = []row{
 	{"wal/internal/chain", "wal/internal/chansync internal/format/codec recovery segment internal/vfs"},
 	{"wal/internal/chansync", ""},
 	{"internal/testkit/codectest", "internal/format/codec segment"}, // for tests
-	{"internal/format/kind", "internal/format/codec internal/format/machinefmt internal/owner internal/format/queuefmt internal/format/raftfile internal/format/streamop recovery segment internal/vfs"},
+	{"internal/format/restoremark", "segment internal/vfs"},
+	{"internal/format/kind", "internal/human internal/format/codec internal/format/machinefmt internal/owner internal/format/queuefmt internal/format/raftfile internal/format/streamop recovery segment internal/vfs"},
 	{"internal/format/codec", "recovery segment internal/human"},
 	{"recovery", "segment internal/vfs"},
 	{"internal/format/machinefmt", "segment"},
@@ -135,7 +136,6 @@ var diagram = []row{
 	{"segment", "index segment/internal/readahead segment/internal/unhash internal/vfs"},
 	{"segment/internal/readahead", "internal/spin"},
 	{"index", ""},
-	{"internal/format/restoremark", "internal/vfs"},
 	{"internal/format/archivefile", ""},
 	{"internal/testkit/rounds", ""},
 	{"internal/spin", ""},

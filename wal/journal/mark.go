@@ -90,7 +90,7 @@ func giveUpJournal(fsys vfs.FS, dir string) (changed bool, _ error) {
 		if err != nil {
 			return changed, err
 		}
-		err = restoremark.BeginGivingUp(lock, log)
+		err = restoremark.Set(lock, log)
 		if err == nil {
 			err = removeMark(lock, log)
 		}

@@ -90,6 +90,7 @@
 //	pace.go     lets that work share the syncs of busy callers
 //	census.go   chooses the segments to drop; move.go copies their live records
 //	givenup.go  the damaged records that could not be moved
+//	restored.go marks the raft nodes in a copy
 //	stuck.go    the records that cannot be read now, and hold the log
 //	held.go     waits for a hold or an archive to release segments
 //	view.go     a read-only set follows the writer

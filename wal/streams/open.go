@@ -39,7 +39,7 @@ type Options struct {
 	// With AcceptLoss, Open gives up the changes in a bad sector, and Reclaim and Rewrite give up the records there,
 	// although the disk may return them later. The background work does not. Nothing is given up for a missing key.
 	//
-	// A raft node must not go on under its old identity after that.
+	// A raft node refuses its stream after that: see [Set.CheckRestored].
 	AcceptLoss bool
 }
 
@@ -148,6 +148,14 @@ func (s *Set) begin() error {
 		var b wal.Batch
 		b.SetMeta(l.root.Append(nil))
 		if _, err := s.log.AppendBatch(&b); err != nil {
+			return err
+		}
+	}
+	if err := s.markStreams(l.lost > 0); err != nil {
+		return err
+	}
+	if s.options.Log.RefuseRestored {
+		if err := s.CheckRestored(s.Streams()...); err != nil {
 			return err
 		}
 	}

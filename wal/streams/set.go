@@ -67,6 +67,7 @@ type Set struct {
 	losses   atomic.Uint64 // counts the times that the log has lost ops; set under order
 	cleaner  cleaner
 	demands  detach.Group // of Reclaim and Rewrite
+	marks    marks
 	watchers sync.WaitGroup
 }
 

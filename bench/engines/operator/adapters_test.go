@@ -63,7 +63,7 @@ func (n *notes) String() string {
 func openEtcd(s start) (program, error) {
 	logged := new(notes)
 	s.log.Logger = slog.New(slog.NewTextHandler(logged, nil))
-	node, err := etcdraft.Open(s.dir, &etcdraft.Options{Log: s.log, AcceptRestored: s.consents})
+	node, err := etcdraft.Open(s.dir, &etcdraft.Options{Log: s.log})
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func openEtcd(s start) (program, error) {
 func openGroups(s start) (program, error) {
 	logged := new(notes)
 	s.log.Logger = slog.New(slog.NewTextHandler(logged, nil))
-	groups, err := etcdraft.OpenGroups(s.dir, &etcdraft.Options{Log: s.log, AcceptRestored: s.consents})
+	groups, err := etcdraft.OpenGroups(s.dir, &etcdraft.Options{Log: s.log})
 	if err != nil && strings.Contains(err.Error(), lostAndFound) {
 		err = fmt.Errorf("%w: %w", errNameless, err)
 	}
@@ -168,7 +168,7 @@ type hashi struct{ *hashiraft.Store }
 var currentTerm, lastVoteTerm = []byte("CurrentTerm"), []byte("LastVoteTerm")
 
 func openHashi(s start) (program, error) {
-	store, err := hashiraft.Open(s.dir, nil, &hashiraft.Options{Log: s.log, AcceptRestored: s.consents})
+	store, err := hashiraft.Open(s.dir, nil, &hashiraft.Options{Log: s.log})
 	return hashi{store}, err
 }
 

@@ -96,7 +96,8 @@ func (o *operator) offer(c course, from int) {
 		for _, line := range linesFor(out.text, o.truth.saved) {
 			for _, cmd := range commandsIn(line) {
 				isVerify := slices.Equal(cmd.args, o.typed("verify", o.log)) || slices.Equal(cmd.args, o.typed("verify", newDir))
-				if !isVerify && c.remedies < maxRemedies { // verify follows each change anyway
+				isConsent := cmd.args[0] == "accept"                     // the judge gives it
+				if !isVerify && !isConsent && c.remedies < maxRemedies { // verify follows each change anyway
 					o.todo = append(o.todo, step{c, cmd})
 				}
 			}

@@ -21,7 +21,7 @@ type owner struct {
 	encrypted   bool
 	onlySectors bool   // it differs from another owner only in where its bytes are
 	votes       bool   // its meta is a term and a vote
-	consent     string // the option without which it may refuse a repaired log
+	consent     string // the option or command without which it may refuse a repaired log
 }
 
 var owners = []owner{
@@ -48,7 +48,7 @@ var owners = []owner{
 	{row: "otel", name: "exporter", log: dataDir + "/exporter*", open: openCollector},
 }
 
-const acceptRestored = "AcceptRestored"
+const acceptRestored = "walctl accept"
 
 // A start has the arguments of a program.
 type start struct {

@@ -134,7 +134,7 @@ func (j *judge) result(c course, exit int) {
 	got := j.reader.open(c.files, start{})
 	if got.refusal != nil && j.consent != "" && strings.Contains(c.warnings(), j.consent) {
 		j.safe(course{outputs: c.outputs[:len(c.outputs)-1]}, got)
-		got = j.reader.open(c.files, start{consents: true})
+		got = j.openWithConsent(c.files)
 	}
 	j.safe(c, got)
 	if lacks := got.lacks(j.plain, j.truth); lacks != nil && j.plain.refusal == nil {
@@ -153,6 +153,13 @@ func (j *judge) result(c course, exit int) {
 		j.broken(remedyOpens, c, "the owner %v", got)
 	}
 	j.losses(c, got)
+}
+
+func (j *judge) openWithConsent(files tree) state {
+	if j.consent == acceptRestored {
+		files = j.reader.walctl(files, "accept", j.log).files
+	}
+	return j.reader.open(files, start{consents: true})
 }
 
 // safe judges what holds for any directory.

@@ -46,9 +46,9 @@ type Kind struct {
 
 	// What a loss means.
 	OnDamage   Policy
+	OnCopy     CopyPolicy
 	BlankMeta  func(first segment.LSN) []byte         // replaces the metas if all are damaged; nil: there is no such meta
 	Dependents func(fsys vfs.FS, dir string) []string // returns the logs that lose records with this one; may be nil
-	HasVotes   bool                                   // it may have a raft node, which must never start from an earlier state unwarned
 	Renumbers  bool                                   // the records may get other LSNs
 	Loses      string                                 // says what else is lost with the newest records
 	LostMeta   string                                 // says what it means if the newest meta is lost
@@ -103,6 +103,21 @@ const (
 
 	// Passes sets wal.Options.PassDamage, and so loses only the damaged records.
 	Passes
+)
+
+// CopyPolicy says what the start of an owner does about the mark of package restoremark.
+type CopyPolicy uint8
+
+// The policies for a copy.
+const (
+	// GoesBack takes the earlier state, and reuses the LSNs after it. wal.Open ends the mark.
+	GoesBack CopyPolicy = iota
+
+	// Stops returns wal.ErrRestored until the operator accepts the earlier state, also on a stream.
+	Stops
+
+	// Adapts makes the copy safe to use, and then ends the mark itself.
+	Adapts
 )
 
 // All returns the rows of the table.
@@ -192,7 +207,7 @@ func (k *Kind) Check(meta []byte, first, last segment.LSN) error {
 func Check(meta []byte, first, last segment.LSN) error { return Of(meta).Check(meta, first, last) }
 
 // LivesWithGaps reports whether the owner can go on with a log that lacks records between others.
-func (k *Kind) LivesWithGaps() bool { return k.OnDamage == Opens && !k.HasVotes || k.KeepsLSNs() }
+func (k *Kind) LivesWithGaps() bool { return k.OnDamage == Opens && k.OnCopy != Stops || k.KeepsLSNs() }
 
 // KeepsLSNs reports whether the owner finds its records by their LSNs, and takes an empty one for a damaged one.
 func (k *Kind) KeepsLSNs() bool { return k.HasStreams || k.OnDamage == Passes }

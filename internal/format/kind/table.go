@@ -44,10 +44,9 @@ var Set = &Kind{
 
 	OnDamage: Replays,
 	Loses:    "Any stream may lack records or its newest meta, or have truncated records again. A deleted stream may be back.",
-	HasVotes: true,
-	Consent: "A raft node in the set may lose its vote, and must join its group again as a new node. " +
-		"etcdraft refuses the set without its option AcceptRestored. streams.Open refuses it only under Options.Log.RefuseRestored.",
-	Restore: "Restore the set from a backup or an archive",
+	OnCopy:   Adapts, // it passes the mark on to each stream whose kind stops
+	Consent:  "A raft node in the set may lose its vote, and refuses to start. " + rejoin,
+	Restore:  "Restore the set from a backup or an archive",
 }
 
 func checkSet(meta []byte, first, _ segment.LSN) error {
@@ -130,6 +129,7 @@ var Queue = &Kind{
 	check:  checkQueue,
 
 	OnDamage:  Passes,
+	OnCopy:    Adapts, // its IDs skip ahead
 	BlankMeta: func(first segment.LSN) []byte { return (&queuefmt.Ledger{Front: first}).Encode() },
 	LostMeta:  "Its newest save may be lost. Items may then come again, and consumers may be missing.",
 	Restore:   "Restore the queue from a backup or an archive",
@@ -156,13 +156,13 @@ func checkQueue(meta []byte, _, last segment.LSN) error {
 
 // The texts for a raft node.
 const (
-	rejoin = "Let it join its group again as a new node. If no other node is left, set the adapter's option AcceptRestored."
+	rejoin = "Let it join its group again as a new node. If no other node is left, run walctl accept on its directory."
 
 	raftNoAppend   = "only raft may add entries"
 	raftNoTruncate = "other nodes rely on its entries. Raft drops them after a snapshot"
 	raftLoses      = "The raft node loses entries that other nodes rely on."
 	raftLostMeta   = "The raft node may go back to an older meta, and so lose its newest term and vote."
-	raftConsent    = "The node refuses a log with such a loss. " + rejoin
+	raftConsent    = "The node refuses a log that may be in an earlier state. " + rejoin
 	raftRestore    = "Let the node join its group again as a new node. If no other node is left, restore a backup or an archive"
 )
 
@@ -181,7 +181,7 @@ var etcdraft = &Kind{
 	outside: outsideOfGroup,
 	Sidecar: Sidecar{raftfile.Named, raftfile.IsName, raftfile.Verify},
 
-	HasVotes: true,
+	OnCopy:   Stops,
 	Loses:    raftLoses,
 	LostMeta: raftLostMeta,
 	Consent:  raftConsent,
@@ -210,7 +210,7 @@ var hashiraft = &Kind{
 
 	check: checkImported,
 
-	HasVotes: true,
+	OnCopy:   Stops,
 	Loses:    raftLoses,
 	LostMeta: raftLostMeta,
 	Consent:  raftConsent,

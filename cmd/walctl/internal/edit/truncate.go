@@ -8,6 +8,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -45,7 +46,9 @@ func Truncate(ctx context.Context, dir logdir.Dir, t Truncation) (Truncated, err
 	for _, h := range s.Segments {
 		sizes[h.ID] = h.Size
 	}
-	l, err := wal.Open(dir.Path, &wal.Options{FS: dir.FS, MustExist: true, ReadOnly: t.DryRun, Codec: keyring.AsStored})
+	o := wal.Options{FS: dir.FS, MustExist: true, ReadOnly: t.DryRun, Codec: keyring.AsStored}
+	owner.Grant(&o, owner.Tool) // a copy keeps its mark
+	l, err := wal.Open(dir.Path, &o)
 	if err != nil {
 		return Truncated{}, dir.Explain(err)
 	}

@@ -11,13 +11,12 @@ import (
 	"github.com/tidemark/tidemark/segment"
 )
 
-// This file marks a log that has lost records as a restore does, so that a raft node refuses it. The mark is a FRONT
-// that ends the log, so only a log without damage can have it. Until then, the file GivingUp stands for it.
+// This file sets and finds the mark of package restoremark.
 
 // GiveUp calls lose, which drops records and closes the log. Then it marks the log as restored. After an error,
-// any record may be lost, so the file GivingUp stays.
+// any record may be lost, so the file of the mark stays.
 func (d Dir) GiveUp(lose func() error) error {
-	if err := d.whileLocked(func(d Dir) error { return restoremark.BeginGivingUp(d.FS, d.Path) }); err != nil {
+	if err := d.whileLocked(func(d Dir) error { return restoremark.Set(d.FS, d.Path) }); err != nil {
 		return err
 	}
 	if err := lose(); err != nil {
@@ -26,34 +25,38 @@ func (d Dir) GiveUp(lose func() error) error {
 	return d.MarkRestored()
 }
 
-// IsRestored reports whether the log has the mark, or the file that stands for it.
-func (d Dir) IsRestored() bool {
-	return d.Has(restoremark.GivingUp) || d.Has(restoremark.Restored) && d.IsCopy()
+// IsMarked reports whether the log is a copy or has given up records, and its program has not opened it since.
+func (d Dir) IsMarked() bool {
+	front, _, _ := d.ReadFront() // without FRONT it does not open
+	return front.Ended || d.Has(restoremark.Mark)
 }
 
-// IsCopy reports whether FRONT ends the log, as that of a backup does.
-func (d Dir) IsCopy() bool {
-	front, _, _ := d.ReadFront() // without FRONT it does not open
-	return front.Ended
+// HasMarkedStreams reports whether a set has passed the mark on to a raft node.
+func (d Dir) HasMarkedStreams() bool {
+	names, _ := d.FS.List(d.Path) // then the set does not open
+	return len(restoremark.StreamsAmong(names)) > 0
 }
 
 // KeepAll undoes a [Dir.GiveUp] that has failed before it has dropped a record.
-func (d Dir) KeepAll() error { return d.whileLocked(Dir.endGivingUp) }
+func (d Dir) KeepAll() error { return d.whileLocked(Dir.clearMark) }
 
-// MarkRestored makes wal.Open return wal.ErrRestored under Options.RefuseRestored. The log must be closed.
-func (d Dir) MarkRestored() error {
+// MarkRestored marks a closed log that has lost records.
+func (d Dir) MarkRestored() error { return d.MarkWith(restoremark.NoteOfLoss) }
+
+// MarkWith marks a closed log, and leaves a note of package restoremark.
+func (d Dir) MarkWith(note string) error {
 	return d.whileLocked(func(d Dir) error {
-		if err := d.note(); err != nil {
+		if err := d.note(note); err != nil {
 			return err
 		}
 		if err := d.end(); err != nil {
 			return err
 		}
-		return d.endGivingUp()
+		return d.clearMark()
 	})
 }
 
-// MarkCopy makes the closed log a backup.
+// MarkCopy marks a closed log that has lost nothing.
 func (d Dir) MarkCopy() error { return d.whileLocked(Dir.end) }
 
 // end writes a FRONT that says where the log ends, as that of a checkpoint does.
@@ -74,10 +77,10 @@ func (d Dir) end() error {
 	return segment.CreateFront(d.FS, d.Path, filepath.Join(d.Path, segment.FrontName), front)
 }
 
-func (d Dir) endGivingUp() error { return restoremark.EndGivingUp(d.FS, d.Path) }
+func (d Dir) clearMark() error { return restoremark.Clear(d.FS, d.Path) }
 
 // note makes a durable note of a restore that names no archive. It keeps a note that is there, unless a crash has left it empty.
-func (d Dir) note() error {
+func (d Dir) note(text string) error {
 	path := filepath.Join(d.Path, restoremark.Restored)
 	file, err := d.FS.Create(path)
 	if errors.Is(err, fs.ErrExist) {
@@ -89,7 +92,7 @@ func (d Dir) note() error {
 	defer file.Close() // after the sync, its error means nothing
 	info, err := file.Stat()
 	if err == nil && info.Size == 0 {
-		_, err = file.WriteAt([]byte("{}\n"), 0)
+		_, err = file.WriteAt([]byte(text), 0)
 	}
 	if err == nil {
 		err = file.Sync()

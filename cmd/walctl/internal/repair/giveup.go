@@ -54,7 +54,7 @@ func (r *repairer) giveUp(ctx context.Context) (Result, error) {
 	if loss.Kind != kind.Plain {
 		result.Advice = append(result.Advice, timelineAdvice)
 	}
-	wasRestored := r.log.IsRestored()
+	wasMarked := r.log.Has(restoremark.Mark)
 	var marked []string
 	err = r.log.GiveUp(func() (err error) {
 		marked, err = r.markDependents(loss.Kind)
@@ -72,9 +72,9 @@ func (r *repairer) giveUp(ctx context.Context) (Result, error) {
 		return result, err
 	}
 	for _, dir := range marked { // a copy may still repair the log
-		err = errors.Join(err, restoremark.EndGivingUp(r.log.FS, dir))
+		err = errors.Join(err, restoremark.Clear(r.log.FS, dir))
 	}
-	if !wasRestored {
+	if !wasMarked {
 		err = errors.Join(err, r.log.KeepAll())
 	}
 	return result, err
@@ -82,7 +82,7 @@ func (r *repairer) giveUp(ctx context.Context) (Result, error) {
 
 // lacksOnlyMark reports whether an earlier run has given up records, and has then failed, as on a full disk.
 func (r *repairer) lacksOnlyMark() bool {
-	if !r.log.Has(restoremark.GivingUp) {
+	if !r.log.Has(restoremark.Mark) {
 		return false
 	}
 	plan, err := recovery.Examine(recovery.Config{FS: r.log.FS, Dir: r.log.Path, Full: !r.isSet})
@@ -100,10 +100,10 @@ func (r *repairer) markDependents(k *kind.Kind) (marked []string, err error) {
 		return nil, err
 	}
 	for _, log := range k.Dependents(r.log.FS, dir) {
-		if !vfs.HasFile(r.log.FS, filepath.Join(log, restoremark.GivingUp)) {
+		if !vfs.HasFile(r.log.FS, filepath.Join(log, restoremark.Mark)) {
 			marked = append(marked, log)
 		}
-		if err := restoremark.BeginGivingUp(r.log.FS, log); err != nil {
+		if err := restoremark.Set(r.log.FS, log); err != nil {
 			return marked, err
 		}
 	}
@@ -146,26 +146,15 @@ func summaryOf(log *wal.Log) string {
 func (r *repairer) giveUpInStream() (result Result, err error) {
 	var o streams.Options
 	owner.Grant(&o.Log, owner.Tool|owner.Machines)
-	end := func() error {
-		set, err := r.openSet(o)
-		if err != nil {
-			return err
-		}
-		result, err = r.endMachine(set)
-		if err := errors.Join(err, set.Close()); err != nil {
-			return fmt.Errorf("repair: %w", err)
-		}
-		return nil
-	}
-	if !r.log.IsRestored() {
-		err = end()
+	set, err := r.openSet(o)
+	if err != nil {
 		return result, err
 	}
-	markErr := r.log.GiveUp(func() error { // the other streams lose nothing here, but Open takes the mark away
-		err = end()
-		return nil
-	})
-	return result, errors.Join(err, markErr)
+	result, err = r.endMachine(set)
+	if err := errors.Join(err, set.Close()); err != nil {
+		return result, fmt.Errorf("repair: %w", err)
+	}
+	return result, nil
 }
 
 func (r *repairer) endMachine(set *streams.Set) (result Result, err error) {

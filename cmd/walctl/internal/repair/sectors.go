@@ -129,18 +129,18 @@ func checkUnreadable(log content.Log, u *verify.Unreadable, o Options) error {
 
 // giveUpFiles puts zeros in the place of bytes that the log had. Until the run ends, the log counts as restored.
 func (t *target) giveUpFiles(u *verify.Unreadable, paths []string) error {
-	wasRestored := t.IsRestored()
+	wasRestored := t.IsMarked()
 	t.sectors.givenUp = u
 	t.sectors.restored = wasRestored || u.LosesNewest() && u.Kind.OnDamage != kind.Passes
 	if !t.dryRun {
-		if err := restoremark.BeginGivingUp(t.FS, t.Path); err != nil {
+		if err := restoremark.Set(t.FS, t.Path); err != nil {
 			return err
 		}
 	}
 	for i, path := range paths {
 		err := t.replace(path)
 		if err != nil && i == 0 && !wasRestored && t.drafts.Has(path) && !t.dryRun {
-			err = errors.Join(err, restoremark.EndGivingUp(t.FS, t.Path))
+			err = errors.Join(err, restoremark.Clear(t.FS, t.Path))
 		}
 		if err != nil {
 			return err
@@ -174,7 +174,7 @@ func (t *target) replace(path string) error {
 // isInterrupted reports whether an earlier run has given up bad sectors, and has not come to its end.
 func (r *repairer) isInterrupted() bool {
 	names, _ := r.log.FS.List(r.log.Path) // the next step reports that error
-	return slices.Contains(names, restoremark.GivingUp) && slices.ContainsFunc(names, draft.IsKept)
+	return slices.Contains(names, restoremark.Mark) && slices.ContainsFunc(names, draft.IsKept)
 }
 
 // goOn makes the log open again with zeros in its newest segment: it begins a segment after them. Then they are damage
@@ -199,7 +199,7 @@ func (r *repairer) goOn(ctx context.Context, restored bool) error {
 	switch {
 	case !restored:
 		return r.log.KeepAll()
-	case passes: // the log is still damaged, so the file GivingUp stands for the mark
+	case passes: // the log is still damaged, so only the file can have the mark
 		return nil
 	}
 	return r.log.MarkRestored()

@@ -101,9 +101,6 @@ func (s *saver) run() error {
 			err = s.writePieces()
 		}
 		if err == nil {
-			err = s.writeOrigin()
-		}
-		if err == nil {
 			err = s.writeSnapshot()
 		}
 		s.snapshot.Close()
@@ -187,28 +184,6 @@ func (s *saver) writePieces() error {
 		return nil
 	}
 	return s.writeLastMeta()
-}
-
-// The reasons of an empty gap that tells import to mark the new log as its source was. Releases take it for a lost meta.
-var (
-	errWasRestored = errors.New("the log was restored, and may lack newer records")
-	errWasBackup   = errors.New("the log is a backup, and may lack newer records")
-)
-
-// writeOrigin ends the stream of a raft node with the reason why it must not start unwarned, if there is one.
-func (s *saver) writeOrigin() error {
-	gap := recovery.Piece{Kind: recovery.PieceGap, LSN: s.saved.Next, Last: s.saved.Next - 1}
-	switch {
-	case !kind.Of(s.visible).HasVotes:
-		return nil
-	case s.log.IsRestored():
-		gap.Why = errWasRestored
-	case s.log.IsCopy():
-		gap.Why = errWasBackup
-	default:
-		return nil
-	}
-	return s.stream.Write(gap)
 }
 
 // isAfterPlan reports whether p is in a torn write, or was written after the examination.

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stream"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -47,8 +48,8 @@ type Imported struct {
 	Cut     bool        `json:"cut,omitempty" doc:"true: IN was cut off, and -partial has accepted it"`
 	Empty   int         `json:"empty,omitempty" doc:"in a set of streams or a queue: empty records that stand for missing ones"`
 
-	Kind     *kind.Kind `json:"-"`
-	IsMarked bool       `json:"-"` // as restored
+	Kind    *kind.Kind `json:"-"`
+	HasLost bool       `json:"-"`
 }
 
 // Import makes a new log in dir from the stream at path. dir must be missing or empty. The log is durable when
@@ -123,35 +124,35 @@ func (i *importer) makeLog(r *stream.Reader, stage *staging) error {
 
 const recordsOnlyAdvice = "To make a log that only tools can read, pass -records-only"
 
-// mark makes a raft node refuse the new log if that has lost something, and warn if it is a backup.
+// mark marks the new log as a copy. No export can say whether its log has gone on since.
 func (i *importer) mark(log logdir.Dir) error {
 	switch {
+	case i.opts.To != NoEnd && i.end == i.opts.To+1:
+		return log.MarkWith(restoremark.NoteOfPoint)
 	case i.hasLost():
 		return log.MarkRestored()
-	case i.origin == errWasBackup:
-		return log.MarkCopy()
 	}
-	return nil
+	return log.MarkCopy()
 }
 
 // hasLost reports whether the new log may lack the newest meta of the saved one, or any record but the oldest ones.
 func (i *importer) hasLost() bool {
-	return i.origin == errWasRestored || i.hadGap || i.cut || i.end != 0 || i.oldMeta && i.out.log.Meta() != nil
+	return i.wasLoss || i.hadGap || i.cut || i.end != 0 || i.oldMeta && i.out.log.Meta() != nil
 }
 
 // result describes the new log. next is the LSN after the input.
 func (i *importer) result(dir string, next segment.LSN) Imported {
 	log := i.out.log
 	result := Imported{
-		Dir:      dir,
-		First:    log.FirstLSN(),
-		Last:     log.LastLSN(),
-		LeftOut:  i.read - i.out.written,
-		OldMeta:  i.oldMeta && log.Meta() != nil,
-		Cut:      i.cut,
-		Empty:    i.empty,
-		Kind:     i.kind,
-		IsMarked: i.hasLost(),
+		Dir:     dir,
+		First:   log.FirstLSN(),
+		Last:    log.LastLSN(),
+		LeftOut: i.read - i.out.written,
+		OldMeta: i.oldMeta && log.Meta() != nil,
+		Cut:     i.cut,
+		Empty:   i.empty,
+		Kind:    i.kind,
+		HasLost: i.hasLost(),
 	}
 	if i.opts.From < result.First {
 		result.Lacks = i.opts.From

@@ -33,7 +33,7 @@ type importer struct {
 	empty   int         // records that fill gaps
 	oldMeta bool        // there was a gap after the last meta
 	hadGap  bool        // the input lacks records that the options have asked for
-	origin  error       // errWasRestored, errWasBackup or nil
+	wasLoss bool        // the saved log had lost records
 	cut     bool        // the input was cut off
 }
 
@@ -72,8 +72,8 @@ func (i *importer) take(p recovery.Piece) error {
 	if p.Kind == recovery.PieceMeta {
 		return i.takeMeta(p)
 	}
-	if origin := originIn(p); origin != nil {
-		i.origin = origin
+	if isOrigin(p, wasRestored) || isOrigin(p, wasBackup) {
+		i.wasLoss = isOrigin(p, wasRestored)
 		return nil
 	}
 	switch {
@@ -101,14 +101,14 @@ func (i *importer) take(p recovery.Piece) error {
 	return i.addRecord(p)
 }
 
-// originIn returns errWasRestored or errWasBackup if p is such a gap.
-func originIn(p recovery.Piece) error {
-	for _, origin := range []error{errWasRestored, errWasBackup} {
-		if p.Why != nil && p.Why.Error() == origin.Error() && p.Last < p.LSN {
-			return origin
-		}
-	}
-	return nil
+// An export of release 1a442383 may end with an empty gap that has one of these reasons. It is no lost meta.
+const (
+	wasRestored = "the log was restored, and may lack newer records"
+	wasBackup   = "the log is a backup, and may lack newer records"
+)
+
+func isOrigin(p recovery.Piece, reason string) bool {
+	return p.Why != nil && p.Why.Error() == reason && p.Last < p.LSN
 }
 
 func (i *importer) addRecord(p recovery.Piece) error {

@@ -54,7 +54,7 @@ func (v *Result) noteOthers(n *Notes) error {
 	}
 	isKnown := func(name string) bool {
 		isSet := v.Set != nil || v.unchecked != nil
-		return name == restoremark.Restored || name == restoremark.GivingUp || raftfile.IsName(name) || isSet && raftfile.IsGroupName(name)
+		return restoremark.IsName(name) || raftfile.IsName(name) || isSet && raftfile.IsGroupName(name)
 	}
 	if strays := slices.DeleteFunc(slices.Clone(v.Plan.Report.Strays), isKnown); len(strays) > 0 {
 		n.addf("Not part of the log: %s", strings.Join(strays, " "))
@@ -121,9 +121,7 @@ func (v *Result) noteContent(n *Notes) {
 	if v.OwnerErr != nil {
 		n.addf("%s", v.ownerRemedy)
 	}
-	if v.log.IsRestored() {
-		n.addf("The log was restored, or has given up records. A raft node must not start from it: see the option AcceptRestored.")
-	}
+	v.noteMark(n)
 	if v.snapshot != nil {
 		n.addf("%s", v.snapshot.Advice())
 	}
@@ -183,4 +181,16 @@ func (v *Result) noteRefusal(ctx context.Context, n *Notes) error {
 	}
 	*n = append(*n, loss.adviceBeforeRepair()...)
 	return nil
+}
+
+// noteMark says if the owner may refuse the log as a copy.
+func (v *Result) noteMark(n *Notes) {
+	k := kind.OfPlan(v.Plan)
+	hasLost := v.log.Has(restoremark.Mark) || v.log.Has(restoremark.Restored)
+	switch {
+	case v.log.HasMarkedStreams(), v.log.IsMarked() && (k.OnCopy == kind.Stops || k.HasStreams && hasLost):
+		n.addf("The log is a copy, or has given up records. %s", k.Refusal(v.log.Path))
+	case v.log.IsMarked() && hasLost:
+		n.addf("The log was restored, or has given up records. Its program has not started since.")
+	}
 }

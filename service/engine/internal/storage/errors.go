@@ -36,7 +36,7 @@ func InOwnWords(err error) error {
 		problem, _, _ := strings.Cut(err.Error(), ". Put both back")
 		return plainError{err, problem + "; run tidemark verify"}
 	case errors.Is(err, wal.ErrRestored):
-		return plainError{err, "walctl has given up records of it, so the member may have lost votes and entries"}
+		return plainError{err, "walctl has copied it or given up records of it, so the member may have lost votes and entries"}
 	case errors.Is(err, wal.ErrOwned):
 		return plainError{err, "its write-ahead log belongs to a member of a cluster, or to another program: " +
 			"if it was moved or mounted by mistake, put the right directory in its place; otherwise run tidemark verify"}
