@@ -135,7 +135,7 @@ func ageOf(b queue.Backlog, items uint64) (age float64, known bool) {
 func ofBacklog(name, help string, value func(queue.Backlog, uint64) (float64, bool)) metric {
 	desc := describe(name, help, "log")
 	return metric{desc, func(ch chan<- prometheus.Metric, s *snapshot) {
-		if v, known := value(s.queue.Backlog, uint64(s.queue.Last+1-s.queue.First)); known {
+		if v, known := value(s.queue.Backlog, s.queue.Items); known {
 			ch <- prometheus.MustNewConstMetric(desc, gauge, v, s.name)
 		}
 	}}

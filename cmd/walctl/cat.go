@@ -27,7 +27,7 @@ not there. To look at binary data on a terminal, use "walctl dump -x -from LSN -
 In a set of streams, pass -stream and the LSNs of that stream. Without -stream, cat
 writes records of the log, which are the ops of the set.
 
-In a queue, the LSN is the ID of an item. cat writes the item as it was put, without
+In a queue, pass the ID of an item. cat writes the item as it was put, without
 the time that its record begins with.`,
 	examples: []example{
 		{"walctl cat DIR 4711 > record", "saves one record"},
@@ -81,6 +81,7 @@ func runCat(ctx context.Context, out printer, log content.Log, stream string, ar
 		out.warn("%s is a set of streams: without -stream, cat writes the ops in its log", log.Path)
 	}
 	return catRecords(out, lsns, func(lsn segment.LSN) (catLine, error) {
+		lsn = records.LSNOf(lsn)
 		data, err := records.Read(ctx, lsn)
 		line := catLine{LSN: lsn, Data: data}
 		if err == nil && records.IsQueue {

@@ -119,9 +119,9 @@ func printMachine(out printer, meta []byte) error {
 }
 
 func ledgerText(l queuefmt.Ledger) string {
-	text := fmt.Sprintf("the queue needs the items from %d on", l.Front)
+	text := fmt.Sprintf("the queue needs the items from %d on", l.Skips.ID(l.Front))
 	for _, c := range l.Consumers {
-		text += fmt.Sprintf("; %q gets %d next, %d pending", c.Name, c.Next, len(c.Pending))
+		text += fmt.Sprintf("; %q gets %d next, %d pending", c.Name, l.Skips.ID(c.Next), len(c.Pending))
 	}
 	return text + "\n"
 }

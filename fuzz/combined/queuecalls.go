@@ -119,7 +119,7 @@ func (h *history) callQueue(o oracle.Op) error {
 		for id := range end {
 			h.queue.End(name, id, oracle.Dropped)
 		}
-		return h.consumer(name).DropBefore(end)
+		return h.consumer(name).DropBefore(h.queued().skips.ID(end))
 	}
 	return h.consume(h.consumer(name))
 }
@@ -139,7 +139,7 @@ func (h *history) put(ctx context.Context, batch []string) error {
 	defer h.queue.Unlock()
 	switch {
 	case err == nil:
-		h.queue.Put(first, batch)
+		h.queue.Put(h.queued().lsnOf(first), batch)
 	case !errors.Is(err, wal.ErrUnknownOutcome):
 		h.queue.Refused(batch)
 	}
@@ -209,17 +209,19 @@ func (h *history) take(c *queue.Consumer, n int) error {
 	return nil
 }
 
-func (h *history) ack(c *queue.Consumer, fate oracle.Fate, ids ...wal.LSN) error {
-	for _, id := range ids {
-		h.queue.Answered(c.Name(), id)
-		h.queue.End(c.Name(), id, fate)
+func (h *history) ack(c *queue.Consumer, fate oracle.Fate, lsns ...wal.LSN) error {
+	var ids []queue.ID
+	for _, lsn := range lsns {
+		h.queue.Answered(c.Name(), lsn)
+		h.queue.End(c.Name(), lsn, fate)
+		ids = append(ids, h.queued().skips.ID(lsn))
 	}
 	return c.Ack(ids...)
 }
 
 func (h *history) nack(c *queue.Consumer, id wal.LSN, delay time.Duration) error {
 	h.queue.Answered(c.Name(), id)
-	return c.Nack(id, delay)
+	return c.Nack(h.queued().skips.ID(id), delay)
 }
 
 // consume takes some items. Then it answers most of those that the program has, in any order.

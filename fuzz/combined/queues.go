@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/fuzz/oracle"
+	"github.com/tidemark/tidemark/internal/format/queuefmt"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/queue"
 )
@@ -21,8 +22,9 @@ var (
 type queued struct {
 	logs
 	queue   *queue.Queue
-	damaged []wal.LSN // passed in the running call of next
-	victim  wal.LSN   // the only item that may be damaged
+	skips   queuefmt.Skips // the model names an item by its LSN
+	damaged []wal.LSN      // passed in the running call of next
+	victim  wal.LSN        // the only item that may be damaged
 }
 
 func openQueue(at Place) (Program, error) { return new(queued).open(at) }
@@ -42,7 +44,7 @@ func (p *queued) open(at Place) (_ Program, err error) {
 	o.Log.Logger = quiet
 	o.Damaged = func(d queue.Damage) {
 		for id := d.First; id <= d.Last; id++ {
-			p.damaged = append(p.damaged, id)
+			p.damaged = append(p.damaged, p.lsnOf(id))
 		}
 	}
 	p.queue, err = queue.Open(at.Dir, &o)
@@ -50,7 +52,14 @@ func (p *queued) open(at Place) (_ Program, err error) {
 		return nil, errors.Join(err, p.logs.Close())
 	}
 	p.all = []*wal.Log{p.queue.Log()}
+	ledger, _ := queuefmt.ParseLedger(p.queue.Log().Meta()) // Open has parsed it too
+	p.skips = ledger.Skips
 	return p, nil
+}
+
+func (p *queued) lsnOf(id queue.ID) wal.LSN {
+	lsn, _ := p.skips.LSN(id)
+	return lsn
 }
 
 func (p *queued) Checkpoint(dir string) error {
@@ -70,10 +79,11 @@ func (p *queued) Read(int) (oracle.View, error) {
 
 func (p *queued) stats() oracle.QueueState {
 	stats, _ := p.queue.Stats() // these fields need no disk
-	s := oracle.QueueState{First: stats.First, Last: stats.Last, Dropped: stats.Dropped}
+	s := oracle.QueueState{First: p.lsnOf(stats.First), Dropped: stats.Dropped}
+	s.Last = s.First + wal.LSN(stats.Items) - 1
 	s.Consumers = map[string]oracle.ConsumerState{}
 	for _, c := range stats.Consumers {
-		s.Consumers[c.Name] = oracle.ConsumerState{First: c.First, Lag: c.Lag, Dropped: c.Dropped, Damaged: c.Damaged}
+		s.Consumers[c.Name] = oracle.ConsumerState{First: p.lsnOf(c.First), Lag: c.Lag, Dropped: c.Dropped, Damaged: c.Damaged}
 	}
 	return s
 }
@@ -103,7 +113,7 @@ func (p *queued) readAs(name string, s oracle.QueueState) (ids []wal.LSN, _ erro
 		return nil, err
 	}
 	for id := s.First; err == nil; id++ {
-		err = c.Nack(id, 0) // ends the delays, up to the first new item
+		err = c.Nack(p.skips.ID(id), 0) // ends the delays, up to the first new item
 	}
 	for {
 		item, damaged, err := p.next(c)
@@ -124,6 +134,7 @@ func (p *queued) readAs(name string, s oracle.QueueState) (ids []wal.LSN, _ erro
 func (p *queued) next(c *queue.Consumer) (item queue.Item, damaged []wal.LSN, err error) {
 	p.damaged = nil
 	item, _, err = c.TryNext()
+	item.ID = p.lsnOf(item.ID)
 	if len(p.damaged) > 0 && !slices.Equal(p.damaged, []wal.LSN{p.victim}) {
 		err = fmt.Errorf("%s has passed the items %v, but the damaged one is %d", c.Name(), p.damaged, p.victim)
 	}

@@ -84,6 +84,7 @@ func (h *history) drawRacers() (calls []func(context.Context) error) {
 				if err != nil {
 					return err
 				}
+				item.ID = h.queued().lsnOf(item.ID)
 				h.queue.Lock()
 				defer h.queue.Unlock()
 				h.queue.Got(name, item.ID, string(item.Data))

@@ -139,7 +139,9 @@ func (c *Consumer) Ack(ids ...ID) error {
 	}
 	before := len(c.cursor.pending)
 	for _, id := range ids {
-		c.cursor.ack(id)
+		if lsn, ok := c.q.mu.skips.LSN(id); ok {
+			c.cursor.ack(lsn)
+		}
 	}
 	if len(c.cursor.pending) < before {
 		c.q.mu.acks += int64(before - len(c.cursor.pending))
@@ -159,7 +161,11 @@ func (c *Consumer) Nack(id ID, delay time.Duration) error {
 	if err := c.check(id); err != nil {
 		return err
 	}
-	c.cursor.handBack(id, time.Now(), min(max(0, delay), queuefmt.MaxDelay))
+	lsn, ok := c.q.mu.skips.LSN(id)
+	if !ok {
+		return nil
+	}
+	c.cursor.handBack(lsn, time.Now(), min(max(0, delay), queuefmt.MaxDelay))
 	c.q.changed()
 	c.changed.Fire()
 	return nil
@@ -173,10 +179,11 @@ func (c *Consumer) DropBefore(id ID) error {
 	if err := c.check(); err != nil {
 		return err
 	}
-	if last := c.q.log.LastLSN(); id > last+1 {
-		return fmt.Errorf("%w: drop the items before %d, want at most %d", wal.ErrNotFound, id, last+1)
+	if next := c.q.idAt(c.q.log.LastLSN() + 1); id > next {
+		return fmt.Errorf("%w: drop the items before %d, want at most %d", wal.ErrNotFound, id, next)
 	}
-	n := c.cursor.skipTo(id)
+	lsn, _ := c.q.mu.skips.LSN(id)
+	n := c.cursor.skipTo(lsn)
 	if n > 0 {
 		c.cursor.dropped += n
 		c.q.finished()
@@ -193,8 +200,8 @@ func (c *Consumer) check(ids ...ID) error {
 		return fmt.Errorf("%w: %q was deleted", ErrNoConsumer, c.Name())
 	}
 	for _, id := range ids {
-		if id == 0 || id >= c.cursor.next {
-			return fmt.Errorf("%w: item %d; consumer %q gets %d next", ErrNotDelivered, id, c.Name(), c.cursor.next)
+		if next := c.q.idAt(c.cursor.next); id == 0 || id >= next {
+			return fmt.Errorf("%w: item %d; consumer %q gets %d next", ErrNotDelivered, id, c.Name(), next)
 		}
 	}
 	return nil

@@ -187,11 +187,12 @@ func (c *Consumer) settle(id ID, item Item, readErr error) (Item, *Damage, error
 	if damage := damageIn(readErr); damage != nil {
 		last := c.cursor.passDamage(id, min(damage.Next, q.log.LastLSN()+1))
 		q.finished()
-		return Item{}, &Damage{Consumer: c.Name(), First: id, Last: last, Err: readErr}, nil
+		return Item{}, &Damage{Consumer: c.Name(), First: q.idAt(id), Last: q.idAt(last), Err: readErr}, nil
 	}
 	if readErr != nil {
-		return Item{}, nil, fmt.Errorf("queue: consumer %q: read item %d: %w", c.Name(), id, readErr)
+		return Item{}, nil, fmt.Errorf("queue: consumer %q: read item %d: %w", c.Name(), q.idAt(id), readErr)
 	}
+	item.ID = q.idAt(id)
 	item.Attempts = c.cursor.deliver(id)
 	q.changed()
 	return item, nil, nil

@@ -13,6 +13,7 @@
 // # Words
 //
 //	item     bytes of the caller, possibly none
+//	ID       the number of an item for callers. Inside, the queue names an item by its LSN
 //	pending  a consumer got the item or could not read it, and has not acknowledged it
 //	front    the oldest item that any consumer needs
 //	ledger   says which items each consumer needs
@@ -24,7 +25,8 @@
 //	put.go         Put; limits.go admits items; drop.go drops old ones
 //	consumer.go    Ack, Nack, and how a consumer begins and ends; deliver.go has Next
 //	unreadable.go  sets items aside that have a bad sector, or lack their key
-//	lostend.go     keeps the IDs of lost items from new ones
+//	lostend.go     counts the items that a damaged end has cost
+//	skip.go        keeps the IDs of lost items from new ones
 //	ledger.go      the state of all consumers, without I/O; cursor.go has that of one
 //	save.go        makes the ledger durable; background.go says when; ledgerfile.go has the file
 //	space.go       truncates the log, also on a full disk

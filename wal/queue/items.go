@@ -9,7 +9,8 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
-// ID names an item. It is the LSN of its record, so each item has the ID of the one before it plus one.
+// ID names an item, and no other item gets the same one. Each item has the ID of the one before it plus one, with an
+// exception: the IDs skip far ahead after a restore, and after damage that may have cost the newest items.
 type ID = wal.LSN
 
 // Item is an item that a consumer has got.

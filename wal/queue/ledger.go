@@ -15,12 +15,13 @@ type ledger struct {
 	front   ID
 	cursors []*cursor // in the order of the names
 	dropped uint64
+	skips   queuefmt.Skips // changes only in Open
 }
 
 // resume returns the state after a restart, for a log that begins at first. All pending items come again.
 func resume(stored queuefmt.Ledger, first ID, now time.Time) ledger {
 	passed := min(max(0, now.Sub(stored.Time)), queuefmt.MaxDelay) // a clock that was set back prolongs no delay
-	l := ledger{front: max(stored.Front, first), dropped: stored.Dropped}
+	l := ledger{front: max(stored.Front, first), dropped: stored.Dropped, skips: stored.Skips}
 	for _, s := range stored.Consumers {
 		c := &cursor{name: s.Name, next: s.Next, dropped: s.Dropped, damaged: s.Damaged}
 		for _, p := range s.Pending {
@@ -36,7 +37,7 @@ func resume(stored queuefmt.Ledger, first ID, now time.Time) ledger {
 
 // export returns a copy of l that can be encoded.
 func (l *ledger) export(now time.Time) *queuefmt.Ledger {
-	stored := &queuefmt.Ledger{Time: now, Front: l.front, Dropped: l.dropped}
+	stored := &queuefmt.Ledger{Time: now, Front: l.front, Dropped: l.dropped, Skips: l.skips}
 	for _, c := range l.cursors {
 		s := queuefmt.Consumer{Name: c.name, Next: c.next, Dropped: c.dropped, Damaged: c.damaged}
 		s.Pending = make([]queuefmt.Pending, len(c.pending))

@@ -69,7 +69,7 @@ func (q *Queue) whyFull(size int64) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if c := q.mu.slowest(); c != nil {
-		holder = fmt.Sprintf("consumer %q needs item %d", c.name, c.oldest())
+		holder = fmt.Sprintf("consumer %q needs item %d", c.name, q.idAt(c.oldest()))
 	}
 	if q.isOld(q.usage.oldest) {
 		return fmt.Errorf("%w: an item is older than MaxAge, %v; %s", ErrFull, q.opts.MaxAge, holder)

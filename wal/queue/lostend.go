@@ -3,20 +3,24 @@ package queue
 import (
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/wal"
 )
 
-// This file deals with a log that has lost its newest items. Open appends an empty record for each ID that the file LEDGER
-// proves used. So no new item gets such an ID, and the consumers pass and count the records like any other damage.
+// This file deals with a log that has lost its newest items. Open appends an empty record for each LSN that the file LEDGER
+// proves used. So the consumers pass and count the records like any other damage.
 //
 // The meta stays as it is, so the slot stays valid. After a crash, the next Open finds the same proof and appends the rest.
 
 // passLostEnd returns the ledger with which the queue goes on. f is the one that Open has found.
 func (q *Queue) passLostEnd(f found) (found, error) {
 	last := f.last
-	q.logger.Error("queue: damage may have cost the newest items. New items skip these IDs, and may get those of later lost ones",
-		"first", last+1, "last", max(f.proved, last+1), "proved", f.proved > last, "damage", q.log.Recovery().Passed)
-	err := q.appendLost(f.proved)
+	q.logger.Error("queue: damage may have cost the newest items", "first", f.skips.ID(last+1),
+		"last", f.skips.ID(max(f.proved, last+1)), "proved", f.proved > last, "damage", q.log.Recovery().Passed)
+	err := restoremark.Set(q.inner.FS, q.inner.Dir) // the records hide the loss from the next Open
+	if err == nil {
+		err = q.appendLost(f.proved)
+	}
 	if err == nil {
 		f, err = q.findLedger(&q.saving.file)
 	}
@@ -28,7 +32,6 @@ func (q *Queue) passLostEnd(f found) (found, error) {
 	}
 
 	next := q.log.LastLSN() + 1
-	q.logger.Error("queue: the disk is full, so new items get the IDs of lost ones", "first", next, "err", err)
 	for _, c := range f.cursors {
 		c.damaged += uint64(max(f.proved, next) + 1 - next)
 	}

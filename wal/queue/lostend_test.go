@@ -40,7 +40,7 @@ func (r *rig) loseEnd(n int, acked ...queue.ID) {
 	require.NoError(r.t, errors.Join(err, f.Sync(), f.Close()))
 }
 
-func TestNoNewItemGetsAnIDThatTheFileProves(t *testing.T) {
+func TestTheItemsThatTheFileProvesCountAsDamaged(t *testing.T) {
 	for _, c := range []struct {
 		acked   ids
 		damaged int
@@ -74,7 +74,7 @@ func TestNoCrashForgetsTheIDsThatTheFileProves(t *testing.T) {
 				r.Close()
 				r.disk = disk
 				r.open()
-				r.put(1, 10)
+				require.Greater(t, r.putOne(), queue.ID(1<<32))
 				require.Equal(t, ids{1, 2 + lost}, r.take("a"))
 				require.EqualValues(t, lost, r.stats().Consumers[0].Damaged)
 			}
@@ -94,7 +94,6 @@ func TestTheFileCannotAcknowledgeItemsThatTheLogHasLost(t *testing.T) {
 		require.ErrorIs(t, err, syscall.EIO)
 		_, err = queue.Open("queue", &queue.Options{Log: wal.Options{FS: r.disk.FS()}}) // the slot is cleared only in the page cache
 		require.ErrorIs(t, err, syscall.EIO)
-		require.Contains(t, r.logs.String(), "new items get the IDs of lost ones")
 		r.disk.Heal()
 		r.open()
 		r.disk.SetLimit(0)
@@ -131,6 +130,7 @@ func TestALostNewestFileCountsAsOneItem(t *testing.T) {
 			r.restart()
 			require.Equal(t, span(1, int(newest.First)-1), r.take("a"))
 			require.EqualValues(t, 1, r.stats().Consumers[0].Damaged)
+			require.Greater(t, r.putOne(), queue.ID(items), "nothing says how many IDs are lost")
 		})
 	}
 }

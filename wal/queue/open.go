@@ -71,7 +71,8 @@ func (q *Queue) load() error {
 		}
 	}
 	f, err := q.findLedger(&s.file)
-	if err == nil && (f.proved > f.last || q.log.Recovery().EndUnknown) {
+	hasLostEnd := f.proved > f.last || q.log.Recovery().EndUnknown
+	if err == nil && hasLostEnd {
 		f, err = q.passLostEnd(f)
 	}
 	if err != nil {
@@ -97,6 +98,9 @@ func (q *Queue) load() error {
 	}
 	if err != nil && !s.logged { // the slot may not be durable, so Sync must not rely on it
 		q.mu.changes++
+	}
+	if hasLostEnd || q.log.Recovery().Copy {
+		return q.skipAhead()
 	}
 	return nil
 }

@@ -74,6 +74,9 @@ func (o *Options) overhead(records int) int64 {
 }
 
 func (q *Queue) write(ctx context.Context, items [][]byte, size int64) (ID, error) {
+	if q.skipUnsaved.Load() {
+		return 0, errSkipUnsaved
+	}
 	if err := q.admit(ctx, size); err != nil {
 		return 0, err
 	}
@@ -91,7 +94,7 @@ func (q *Queue) write(ctx context.Context, items [][]byte, size int64) (ID, erro
 	if err != nil {
 		return 0, err
 	}
-	return w.First(), nil
+	return q.idAt(w.First()), nil
 }
 
 // finishAlone waits in the background for a write whose caller has given up. Its bytes count as being written until then.

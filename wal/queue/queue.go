@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/detach"
@@ -33,6 +34,8 @@ type Queue struct {
 
 	upkeep    detach.Group // the reads and syncs that a Put needs near a limit, or on a full disk
 	abandoned detach.Group // the rest of each Put whose caller has left
+
+	skipUnsaved atomic.Bool // no Put may write; changes under saving
 
 	// The locks, in the order in which a goroutine may take them.
 	limiting chansync.Mutex // held by the Put that waits for room, or drops items

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/format/queuefmt"
 	"github.com/tidemark/tidemark/internal/testkit/codectest"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/queue"
@@ -121,7 +122,8 @@ func (r *rig) fill(size int, want error) (n int) {
 	return n
 }
 
-// takeAll gets all items that are ready for a consumer, and checks their data.
+// takeAll gets all items that are ready for a consumer, and checks their data. It returns their LSNs, which are their
+// IDs unless those have skipped ahead.
 func takeAll(q *queue.Queue, name string) (c *queue.Consumer, got ids, err error) {
 	c, err = q.Consumer(name)
 	if err != nil {
@@ -132,11 +134,17 @@ func takeAll(q *queue.Queue, name string) (c *queue.Consumer, got ids, err error
 		if !ok {
 			return c, got, err
 		}
-		if !bytes.Equal(dataOf(item.ID, len(item.Data)), item.Data) {
+		lsn, _ := skipsOf(q).LSN(item.ID)
+		if !bytes.Equal(dataOf(lsn, len(item.Data)), item.Data) {
 			return c, got, fmt.Errorf("item %d has %.20q", item.ID, item.Data)
 		}
-		got = append(got, item.ID)
+		got = append(got, lsn)
 	}
+}
+
+func skipsOf(q *queue.Queue) queuefmt.Skips {
+	ledger, _ := queuefmt.ParseLedger(q.Log().Meta()) // Open has parsed it too
+	return ledger.Skips
 }
 
 func (r *rig) take(name string) ids {

@@ -57,7 +57,11 @@ func (q *Queue) Checkpoint(dir string) (last ID, err error) {
 	if err != nil {
 		return 0, fmt.Errorf("queue: save before a checkpoint: %w", err)
 	}
-	return q.log.Checkpoint(dir)
+	last, err = q.log.Checkpoint(dir)
+	if err != nil {
+		return 0, err
+	}
+	return q.idAt(last), nil
 }
 
 // saveAndReclaim requires saving.

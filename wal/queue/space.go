@@ -77,6 +77,7 @@ func (q *Queue) makeSpace() {
 	if front > q.log.LastLSN() { // only the reserve is left to free, and the log takes no item until KeepFree is free
 		q.releaseReserve()
 	}
+	_ = q.saveSkip()
 }
 
 // withReserve calls try. If the disk is full, it gives up the reserve, and tries again. Requires saving.

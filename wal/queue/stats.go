@@ -14,6 +14,7 @@ import (
 type Stats struct {
 	Backlog        // of the slowest consumer; without consumers, all items
 	Last    ID     // of the newest item; First-1 if the queue is empty
+	Items   uint64 // from First to Last. There are fewer than IDs if those have skipped ahead
 	Dropped uint64 // items that the limits have dropped before all consumers had acknowledged them. It survives a restart
 
 	// These are 0 in the result of [Inspect].
@@ -66,6 +67,7 @@ func (q *Queue) Stats() (Stats, error) {
 			return put, err
 		})
 		if err == nil || s.First >= q.log.FirstLSN() {
+			s.toIDs(q.mu.skips)
 			return s, err
 		}
 	}
@@ -98,16 +100,27 @@ func Inspect(dir string, opts *wal.Options) (Stats, error) {
 		s := f.stats(f.last, time.Now())
 		err = queue.complete(&s, queue.timeFrom)
 		if err == nil || s.First >= log.FirstLSN() {
+			s.toIDs(f.skips)
 			return s, err
 		}
 	}
 }
 
+// toIDs replaces the LSNs in s by IDs.
+func (s *Stats) toIDs(skips queuefmt.Skips) {
+	s.First = skips.ID(s.First)
+	s.Last = max(skips.ID(s.Last), s.First-1)
+	for i := range s.Consumers {
+		s.Consumers[i].First = skips.ID(s.Consumers[i].First)
+	}
+}
+
+// stats returns the state with LSNs in the place of IDs.
 func (l *ledger) stats(last ID, now time.Time) Stats {
-	s := Stats{Backlog: Backlog{First: l.front}, Last: last, Dropped: l.dropped}
+	s := Stats{Backlog: Backlog{First: l.front}, Last: last, Items: uint64(last + 1 - l.front), Dropped: l.dropped}
 	for _, c := range l.cursors {
 		one := ConsumerStats{Name: c.name, Backlog: Backlog{First: c.oldest()}, Lag: c.lag(last), Pending: len(c.pending),
-			Dropped: c.dropped, Damaged: c.damaged, Unreadable: len(c.unreadable), ReadErr: c.readErr()}
+			Dropped: c.dropped, Damaged: c.damaged, Unreadable: len(c.unreadable), ReadErr: c.readErr(l.skips)}
 		for _, p := range c.pending {
 			if c.isDelayed(p, now) {
 				one.Delayed++

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/format/queuefmt"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -55,7 +56,7 @@ func endOfUnreadable(id ID, err error) ID {
 func (c *Consumer) setAside(id ID, began time.Time, err error) {
 	q, at, now := c.q, c.cursor, time.Now()
 	if c.reported.allows() {
-		q.logger.Error("queue: a consumer cannot read an item, and keeps it pending", "consumer", c.Name(), "item", id, "err", err)
+		q.logger.Error("queue: a consumer cannot read an item, and keeps it pending", "consumer", c.Name(), "item", q.idAt(id), "err", err)
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -109,11 +110,11 @@ func (c *Consumer) rereadNow() bool {
 func (c *Consumer) readErr() error {
 	c.q.mu.Lock()
 	defer c.q.mu.Unlock()
-	return c.cursor.readErr()
+	return c.cursor.readErr(c.q.mu.skips)
 }
 
 // readErr returns a *ReadError for the oldest unreadable item and all that are like it, or nil.
-func (c *cursor) readErr() error {
+func (c *cursor) readErr(skips queuefmt.Skips) error {
 	if len(c.unreadable) == 0 {
 		return nil
 	}
@@ -122,5 +123,8 @@ func (c *cursor) readErr() error {
 	ids = slices.DeleteFunc(ids, func(id ID) bool {
 		return errors.Is(c.unreadable[id], wal.ErrKey) != errors.Is(cause, wal.ErrKey)
 	})
+	for i, lsn := range ids {
+		ids[i] = skips.ID(lsn)
+	}
 	return &ReadError{Consumer: c.name, IDs: ids, Err: cause}
 }

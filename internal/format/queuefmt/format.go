@@ -1,8 +1,8 @@
-// Package queuefmt is format 1 of package wal/queue: the records and the meta of its log, and the file LEDGER.
+// Package queuefmt has the formats 1 and 2 of package wal/queue: the records and the meta of its log, and the file LEDGER.
 //
 // # Records
 //
-// Each record is an item, and its LSN is the item's ID. A record without a whole time stands for an item that was lost.
+// Each record is an item, and its LSN is the item's ID, except after a skip. A record without a whole time stands for an item that was lost.
 //
 //	time  i64, little endian  of the Put, in nanoseconds since 1970
 //	data
@@ -10,23 +10,26 @@
 // # The ledger
 //
 // The meta is a ledger. It has no data of items, so an encrypted log leaves it visible. After the magic, all numbers are
-// unsigned varints.
+// unsigned varints. It names each item by its LSN.
 //
 //	magic       "\xffTMQUEUE"
-//	version     1
+//	version     1, or 2 if it has skips
 //	serial      rises with each save
 //	time        of the save, in milliseconds since 1970
-//	front       the queue needs no item below this ID; at least 1
+//	front       the queue needs no item below this LSN; at least 1
 //	dropped     items that the limits have dropped
 //	consumers   their number. Then for each, in the order of the names:
 //	  name      its length and its bytes
-//	  next      the ID of the first item that it never got, less front
+//	  next      the first item that it never got, less front
 //	  dropped   items that were dropped before it acknowledged them
 //	  damaged   items that it could not read
 //	  pending   the number of items below next that it still needs. Then for each, in the order of the IDs:
 //	    gap     twice the number of IDs left out since front or the item before. Plus 1 if the next two fields follow
 //	    tries   how often the consumer got it; 1 if missing; 0 if it could not read it
 //	    delay   milliseconds from time until it comes again; 0 if missing
+//	skips       only in version 2: their number. Then for each, in the order of the LSNs:
+//	  lsn       of the first item after the skip
+//	  id        of that item. Each later one has the next ID, up to the next skip
 //
 // The log may begin after front. No consumer needs the items before its first record, whatever the ledger says.
 //
@@ -58,6 +61,8 @@ const (
 	magic   = "\xffTMQUEUE"
 	version = 1
 
+	versionWithSkips = 2
+
 	// HeaderSize is the number of bytes before the data of an item.
 	HeaderSize = 8
 )
@@ -66,6 +71,7 @@ const (
 const (
 	MaxSize      = 64 << 10 // bytes of a ledger
 	MaxConsumers = 128
+	MaxSkips     = 64
 	MaxNameSize  = 64     // bytes
 	MaxPending   = 10_000 // of all consumers together. Each consumer may have one more
 )
@@ -97,6 +103,7 @@ type Ledger struct {
 	Front     segment.LSN
 	Dropped   uint64
 	Consumers []Consumer
+	Skips     Skips
 }
 
 // Consumer needs its pending items, and all from Next on.
@@ -122,7 +129,7 @@ func IsName(name string) bool {
 	return name != "" && len(name) <= MaxNameSize && utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl)
 }
 
-// Reach returns the highest ID that l takes for delivered or dropped.
+// Reach returns the highest LSN that l takes for delivered or dropped.
 func (l *Ledger) Reach() segment.LSN {
 	next := l.Front
 	for _, c := range l.Consumers {
@@ -139,7 +146,11 @@ func (l *Ledger) Encode() []byte {
 
 // encode spends at most room bytes on attempts and delays.
 func (l *Ledger) encode(room int) []byte {
-	b := appendNumbers([]byte(magic), version, l.Serial, uint64(max(0, l.Time.UnixMilli())))
+	format := uint64(version)
+	if len(l.Skips) > 0 {
+		format = versionWithSkips
+	}
+	b := appendNumbers([]byte(magic), format, l.Serial, uint64(max(0, l.Time.UnixMilli())))
 	b = appendNumbers(b, uint64(l.Front), l.Dropped, uint64(len(l.Consumers)))
 	var retry []byte
 	for _, c := range l.Consumers {
@@ -158,6 +169,12 @@ func (l *Ledger) encode(room int) []byte {
 			b = appendNumbers(b, gap+1)
 			b = append(b, retry...)
 			room -= len(retry)
+		}
+	}
+	if format == versionWithSkips {
+		b = appendNumbers(b, uint64(len(l.Skips)))
+		for _, skip := range l.Skips {
+			b = appendNumbers(b, uint64(skip.LSN), uint64(skip.ID))
 		}
 	}
 	return b

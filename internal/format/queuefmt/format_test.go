@@ -28,7 +28,7 @@ func TestALedgerHasTheDocumentedBytes(t *testing.T) {
 		_, err := ParseLedger([]byte(workedBytes[:end]))
 		require.ErrorIs(t, err, segment.ErrCorrupt)
 	}
-	_, err = ParseLedger([]byte(magic + "\x02"))
+	_, err = ParseLedger([]byte(magic + "\x03"))
 	require.ErrorIs(t, err, segment.ErrVersion)
 }
 
@@ -41,9 +41,12 @@ func TestTheLargestLedgerKeepsAllIDs(t *testing.T) {
 		}
 		l.Consumers = append(l.Consumers, c)
 	}
+	for n := range segment.LSN(MaxSkips) {
+		l.Skips = append(l.Skips, Skip{LSN: l.Front + n, ID: l.Front + (n+1)<<40})
+	}
 	got, err := ParseLedger(l.Encode())
 	require.NoError(t, err)
-	require.Equal(t, l.Consumers[0], got.Consumers[0])
+	require.Equal(t, l.Consumers[0].Pending[0], got.Consumers[0].Pending[0])
 	require.Equal(t, l.encode(0), got.encode(0))
 }
 
@@ -68,6 +71,7 @@ func TestTheNewestValidSlotCounts(t *testing.T) {
 
 func FuzzParseLedger(f *testing.F) {
 	f.Add([]byte(workedBytes))
+	f.Add((&Ledger{Front: 1, Skips: Skips{{LSN: 2, ID: 9}}}).Encode())
 	f.Fuzz(func(t *testing.T, meta []byte) {
 		require.Nil(t, ledgerIn(nil, meta))
 		l, err := ParseLedger(meta)

@@ -15,8 +15,9 @@ func ParseLedger(meta []byte) (Ledger, error) {
 		return Ledger{}, fmt.Errorf("%w: the meta is not the ledger of a queue", segment.ErrCorrupt)
 	}
 	p := parser{rest: meta[len(magic):]}
-	if got := p.number("version", math.MaxUint64); p.err == nil && got != version {
-		return Ledger{}, fmt.Errorf("%w: the queue has format %d, want %d", segment.ErrVersion, got, version)
+	format := p.number("version", math.MaxUint64)
+	if p.err == nil && format != version && format != versionWithSkips {
+		return Ledger{}, fmt.Errorf("%w: the queue has format %d, want %d or %d", segment.ErrVersion, format, version, versionWithSkips)
 	}
 	var l Ledger
 	l.Serial = p.number("serial", math.MaxUint64)
@@ -28,6 +29,9 @@ func ParseLedger(meta []byte) (Ledger, error) {
 		c := p.consumer(l.Front)
 		p.check("name", i == 0 || l.Consumers[i-1].Name < c.Name)
 		l.Consumers = append(l.Consumers, c)
+	}
+	if format == versionWithSkips {
+		l.Skips = p.skips()
 	}
 	p.check("length", len(p.rest) == 0 && len(meta) <= MaxSize)
 	if p.err != nil {
@@ -84,4 +88,15 @@ func (p *parser) consumer(front segment.LSN) Consumer {
 		from = item.ID + 1
 	}
 	return c
+}
+
+func (p *parser) skips() (skips Skips) {
+	for range p.number("skips", MaxSkips) {
+		skip := Skip{LSN: segment.LSN(p.number("lsn", math.MaxUint64)), ID: segment.LSN(p.number("id", math.MaxUint64))}
+		p.check("lsn", skip.LSN > 0 && (len(skips) == 0 || skip.LSN > skips[len(skips)-1].LSN))
+		p.check("id", skip.ID > skips.ID(skip.LSN))
+		skips = append(skips, skip)
+	}
+	p.check("skips", len(skips) > 0)
+	return skips
 }

@@ -16,8 +16,9 @@ type Lookup struct {
 	IsSet   bool // the records are ops; not known if Open refuses the log
 	IsQueue bool // the records are items
 
-	log  Log
-	open *wal.Log // nil: Open refuses the log
+	skips queuefmt.Skips
+	log   Log
+	open  *wal.Log // nil: Open refuses the log
 }
 
 // Lookup opens the log for reading. The caller closes the result.
@@ -25,7 +26,8 @@ func (l Log) Lookup(ctx context.Context) (*Lookup, error) {
 	open, err := wal.Open(l.Path, &wal.Options{FS: l.FS, ReadOnly: true, Codec: l.Keys.Codec()})
 	if err == nil {
 		meta := open.Meta()
-		return &Lookup{IsSet: streamop.IsRoot(meta), IsQueue: queuefmt.IsLedger(meta), log: l, open: open}, nil
+		ledger, _ := queuefmt.ParseLedger(meta) // other logs have no skips
+		return &Lookup{IsSet: streamop.IsRoot(meta), IsQueue: queuefmt.IsLedger(meta), skips: ledger.Skips, log: l, open: open}, nil
 	}
 	if !errors.Is(err, segment.ErrCorrupt) {
 		return nil, l.Explain(err)
@@ -34,6 +36,14 @@ func (l Log) Lookup(ctx context.Context) (*Lookup, error) {
 		return nil, err
 	}
 	return &Lookup{IsQueue: l.IsQueue(ctx, nil), log: l}, nil
+}
+
+// LSNOf returns the LSN of the item with the ID n. If n is no such ID, it is an LSN already.
+func (l *Lookup) LSNOf(n segment.LSN) segment.LSN {
+	if lsn, ok := l.skips.LSN(n); ok {
+		return lsn
+	}
+	return n
 }
 
 // Close closes the log.
