@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/tidemark/tidemark/adapter/hashiraft/internal/bound"
+	"github.com/tidemark/tidemark/internal/detach"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -64,16 +66,35 @@ type Imported struct {
 // store, and Open creates an empty one unless MustExist is set. If dir already has a store, Import
 // only compares it with the source. If they differ, the error is fs.ErrExist.
 //
+// If ctx ends while the disk hangs, Import waits only for a call of src that has begun. It makes no more.
+//
 // Once the node has run on the new store, it must never run on the source again.
 func Import(ctx context.Context, dir string, src Source, opts *ImportOptions) (_ Imported, err error) {
 	defer wrap(&err, "import to "+dir)
 	if src == nil {
 		return Imported{}, errors.New("the source is nil")
 	}
-	opts = cmp.Or(opts, &ImportOptions{})
-	o := opts.Log
-	o.FilePerm = cmp.Or(o.FilePerm, 0o600) // dir may be open to more users than the source
-	dst, err := openLog(dir, opts.Snapshots, o)
+	o := *cmp.Or(opts, &ImportOptions{})
+	o.Log.FilePerm = cmp.Or(o.Log.FilePerm, 0o600) // dir may be open to more users than the source
+	o.Keys = slices.Clone(o.Keys)
+	o.Uint64Keys = slices.Clone(o.Uint64Keys)
+	var result Imported
+	err = imports.Do(ctx, bound.Dir{FS: o.Log.FS, Path: dir}, func(c *detach.Caller) (err error) {
+		o.Snapshots = bound.Snapshots(c, o.Snapshots)
+		o.Progress = bound.Progress(c, o.Progress)
+		result, err = importTo(ctx, dir, bound.Source{Caller: c, Store: src}, &o)
+		return err
+	})
+	if err != nil {
+		return Imported{}, err
+	}
+	return result, nil
+}
+
+var imports detach.Jobs[bound.Dir]
+
+func importTo(ctx context.Context, dir string, src bound.Source, opts *ImportOptions) (Imported, error) {
+	dst, err := openLog(dir, opts.Snapshots, opts.Log)
 	if err != nil {
 		return Imported{}, err
 	}
@@ -86,7 +107,7 @@ var errDiffers = errors.New("the copy differs from the source")
 type importer struct {
 	ctx  context.Context
 	opts *ImportOptions
-	src  Source
+	src  bound.Source
 	dst  *Store
 }
 

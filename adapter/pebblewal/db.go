@@ -1,6 +1,7 @@
 package pebblewal
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/tidemark/tidemark/internal/detach"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -45,10 +47,13 @@ type DB struct {
 	hasManifest atomic.Bool // Pebble has created a manifest since Open
 
 	// Close waits for the calls, because Pebble panics if it is used after its Close.
-	gate     sync.RWMutex // orders calls.Add before the closing of closed
-	closed   chan struct{}
-	calls    sync.WaitGroup
-	shutOnce func() error
+	gate   sync.RWMutex // orders calls.Add before the closing of closed
+	closed chan struct{}
+	calls  sync.WaitGroup
+
+	flushes     detach.Group // of Flush
+	compactions detach.Group // of Compact
+	shutOnce    func() error
 }
 
 var (
@@ -75,13 +80,17 @@ func (db *DB) Metrics() (*pebble.Metrics, error) {
 	return db.pebble.Metrics(), nil
 }
 
-// Compact compacts the keys from start to end, as [pebble.DB.Compact] does.
+// Compact compacts the keys from start to end, as [pebble.DB.Compact] does. If ctx ends first, Compact returns its
+// error, and the work may go on.
 func (db *DB) Compact(ctx context.Context, start, end []byte, parallelize bool) error {
-	if err := db.enter(); err != nil {
-		return wrap("compact", err)
-	}
-	defer db.calls.Done()
-	return wrap("compact", db.pebble.Compact(ctx, start, end, parallelize))
+	start, end = bytes.Clone(start), bytes.Clone(end)
+	return wrap("compact", db.compactions.Do(ctx, func() error {
+		if err := db.enter(); err != nil {
+			return err
+		}
+		defer db.calls.Done()
+		return db.pebble.Compact(ctx, start, end, parallelize)
+	}))
 }
 
 // Close waits for the calls in progress, makes all writes durable, and closes Pebble and the log.

@@ -19,18 +19,20 @@ const trimRetry = time.Second
 // Options.Retain allow. Both also happen in the background. Writes are durable without them.
 //
 // Pebble repeats a flush that fails. If ctx ends or the DB is closed first, Flush returns the error
-// of ctx or wal.ErrClosed. Neither ends a wait in a write stall of Pebble. The other errors are
+// of ctx or wal.ErrClosed. Close does not end a wait in a write stall of Pebble. The other errors are
 // those of [wal.Log.TruncateFront].
 func (db *DB) Flush(ctx context.Context) error {
-	if err := db.enter(); err != nil {
-		return wrap("flush", err)
-	}
-	defer db.calls.Done()
-	err := db.flush(ctx)
-	if err == nil {
-		_, err = db.trim()
-	}
-	return wrap("flush", err)
+	return wrap("flush", db.flushes.Do(ctx, func() error {
+		if err := db.enter(); err != nil {
+			return err
+		}
+		defer db.calls.Done()
+		err := db.flush(ctx)
+		if err == nil {
+			_, err = db.trim()
+		}
+		return err
+	}))
 }
 
 // flush returns once Pebble's tables have all applied batches, and their mark.

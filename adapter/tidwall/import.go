@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/detach"
 	tidemark "github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -17,7 +18,7 @@ import (
 // format.
 type ImportOptions struct {
 	Format   LogFormat        // of the old log
-	Progress func(Progress)   // called after each file of each stage, on the goroutine of Import; may be nil
+	Progress func(Progress)   // called after each file of each stage, until Import returns; may be nil
 	Log      tidemark.Options // of the new log during the import: see Options.Log
 }
 
@@ -76,12 +77,28 @@ var errChanged = errors.New("stop the program that writes the old log, and impor
 //   - The error of ctx, of Tidemark, or of the file system, or one that says that the logs differ.
 //   - One that says that from has a second log, and what to move away.
 func Import(ctx context.Context, from, to string, opts *ImportOptions) (Imported, error) {
-	found, err := importFrom(ctx, files.OS(), from, to, *cmp.Or(opts, &ImportOptions{}))
+	o := *cmp.Or(opts, &ImportOptions{})
+	var found Imported
+	err := imports.Do(ctx, destination{o.Log.FS, to}, func(c *detach.Caller) (err error) {
+		if progress := o.Progress; progress != nil {
+			o.Progress = func(p Progress) { c.Notify(func() { progress(p) }) }
+		}
+		found, err = importFrom(ctx, files.OS(), from, to, o)
+		return err
+	})
 	if err != nil {
 		return Imported{}, fmt.Errorf("tidwall: import: %w", err)
 	}
 	return found, nil
 }
+
+// destination is the directory of a new log.
+type destination struct {
+	fs  tidemark.FS
+	dir string
+}
+
+var imports detach.Jobs[destination]
 
 func importFrom(ctx context.Context, on files.FS, from, to string, opts ImportOptions) (Imported, error) {
 	if opts.Format > JSON {

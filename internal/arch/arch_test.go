@@ -88,6 +88,7 @@ var diagram = []row{
 	{"fuzz/damage", "fuzz/refdecoder internal/vfs/memfs internal/vfs"},    // for tests
 	{"fuzz/refdecoder", ""},                                               // must not share mistakes with package segment
 	{"internal/testkit/badpage", "segment wal/waltest"},                   // for tests
+	{"internal/testkit/hang", "wal/waltest"},                              // for tests
 	{"internal/testkit/sampledisk", "wal/waltest internal/testkit/scale"}, // for tests
 	{"internal/testkit/thindisk", "internal/testkit/need"},                // for tests
 	{"internal/testkit/storetest", "wal/archive"},                         // for tests

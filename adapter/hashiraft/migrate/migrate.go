@@ -23,7 +23,9 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/tidemark/tidemark/adapter/hashiraft"
+	"github.com/tidemark/tidemark/adapter/hashiraft/internal/bound"
 	"github.com/tidemark/tidemark/adapter/hashiraft/migrate/internal/snapfiles"
+	"github.com/tidemark/tidemark/internal/detach"
 )
 
 // The errors of [From]. Test them with errors.Is.
@@ -49,6 +51,24 @@ var (
 func From(ctx context.Context, old, dir string, opts *hashiraft.ImportOptions) (hashiraft.Imported, error) {
 	o := *cmp.Or(opts, &hashiraft.ImportOptions{})
 	o.Keys = slices.Clone(o.Keys)
+	o.Uint64Keys = slices.Clone(o.Uint64Keys)
+	var result hashiraft.Imported
+	err := migrations.Do(ctx, old, func(c *detach.Caller) (err error) {
+		o.Snapshots = bound.Snapshots(c, o.Snapshots)
+		o.Progress = bound.Progress(c, o.Progress)
+		result, err = from(ctx, old, dir, o)
+		return err
+	})
+	if err != nil {
+		return hashiraft.Imported{}, err
+	}
+	return result, nil
+}
+
+// migrations has the path of the old store as its key.
+var migrations detach.Jobs[string]
+
+func from(ctx context.Context, old, dir string, o hashiraft.ImportOptions) (hashiraft.Imported, error) {
 	if o.Snapshots == nil {
 		o.Snapshots = snapfiles.In(filepath.Join(old, ".."))
 	}
