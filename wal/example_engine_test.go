@@ -100,7 +100,7 @@ func (c *counters) snapshot() error {
 	if err != nil {
 		return err
 	}
-	err = files.Replace(files.OS(), filepath.Join(c.dir, "snapshot"), 0o644, func(w io.Writer) error {
+	err = files.Replace(files.OS(), filepath.Join(c.dir, "snapshot"), 0o600, func(w io.Writer) error {
 		_, err := w.Write(data)
 		return err
 	})

@@ -3,10 +3,12 @@ package files
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 )
 
 // TempSuffix is the suffix of the temporary file that [Replace] writes.
@@ -26,8 +28,16 @@ const TempSuffix = ".tmp"
 //
 // Replace writes to the temporary file name+[TempSuffix], in the same directory, and removes it
 // after an error. If it cannot do so, or after a crash, that file may be left. The next Replace
-// removes it. Do not call Replace for one name from two goroutines or processes at the same time.
+// removes it. Two calls for one name must not overlap, since they would share that file. On [OS], the
+// second call of a process returns [ErrLocked]. To keep out other processes, use [FS.Lock].
 func Replace(on FS, name string, perm fs.FileMode, write func(w io.Writer) error) error {
+	if path, err := filepath.Abs(name); err == nil && on == OS() {
+		_, taken := replacing.LoadOrStore(path, nil)
+		if taken {
+			return fmt.Errorf("replace %s: %w: another Replace writes it, so wait until that has returned", name, ErrLocked)
+		}
+		defer replacing.Delete(path)
+	}
 	temp := name + TempSuffix
 	err := writeNew(on, temp, perm, write)
 	if err == nil {
@@ -39,6 +49,9 @@ func Replace(on FS, name string, perm fs.FileMode, write func(w io.Writer) error
 	}
 	return on.SyncDir(filepath.Dir(name))
 }
+
+// replacing has the path of each file of the operating system that a Replace writes now.
+var replacing sync.Map
 
 // writeNew creates a file and returns when its content is durable.
 func writeNew(on FS, name string, perm fs.FileMode, write func(w io.Writer) error) (err error) {

@@ -185,3 +185,18 @@ func TestReplaceTakesNothingFromTheFilesBefore(t *testing.T) {
 	}
 	require.NoFileExists(t, temp)
 }
+
+func TestOverlappingReplaceIsRefused(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "f")
+	second := func() error {
+		return files.Replace(files.OS(), name, 0o600, func(w io.Writer) error {
+			_, err := io.WriteString(w, "second")
+			return err
+		})
+	}
+	require.NoError(t, files.Replace(files.OS(), name, 0o600, func(io.Writer) error {
+		require.ErrorIs(t, second(), files.ErrLocked)
+		return nil
+	}))
+	require.NoError(t, second())
+}
