@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal/internal/commit"
 	"github.com/tidemark/tidemark/wal/internal/inner"
 )
@@ -135,6 +136,9 @@ type Hold struct {
 func (l *Log) Hold(name string, lsn LSN) (*Hold, error) {
 	if l.line == nil {
 		return nil, ErrReadOnly
+	}
+	if err := owner.HoldRefusal(&l.handle); err != nil {
+		return nil, err
 	}
 	h, err := l.line.Hold(name, lsn)
 	if err != nil {

@@ -2,10 +2,11 @@ package owner
 
 import "cmp"
 
-// Handle is embedded in wal.Log. The handles of one log differ only in their refusal.
+// Handle is embedded in wal.Log. The handles of one log differ only in their refusals.
 type Handle struct {
 	inner   Inner
 	refusal error // of appends and truncations; nil: the handle takes them
+	noHolds error // the refusal of Hold; nil: the handle makes holds
 }
 
 // Inner is *inner.Log. The server imports this package, and may not import that one.
@@ -15,7 +16,7 @@ type Inner interface {
 }
 
 // NewHandle returns the first handle of a log.
-func NewHandle(inner Inner, refusal error) Handle { return Handle{inner, refusal} }
+func NewHandle(inner Inner, refusal error) Handle { return Handle{inner: inner, refusal: refusal} }
 
 func (h *Handle) own() *Handle { return h }
 
@@ -38,6 +39,19 @@ func Lend[T any, L interface {
 	lent.own().refusal = cmp.Or(log.own().refusal, refusal)
 	return lent
 }
+
+// LendWithoutHolds is [Lend] for an owner whose records no hold on the log protects. Hold also returns refusal.
+func LendWithoutHolds[T any, L interface {
+	*T
+	Log
+}](log L, refusal error) L {
+	lent := Lend(log, refusal)
+	lent.own().noHolds = refusal
+	return lent
+}
+
+// HoldRefusal returns why h makes no holds, or nil.
+func HoldRefusal(h *Handle) error { return h.noHolds }
 
 // Attend promises a writable wal.Log that the caller soon asks for the sync of each asynchronous append. The log then
 // leaves the write to that sync, which saves a timer and two goroutines. If the caller does not ask, the log writes late.

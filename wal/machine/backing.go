@@ -181,4 +181,6 @@ func (stream) Close() error { return nil }
 
 func (s stream) checkpoint(dir string) error { return s.set.Checkpoint(dir) }
 
-func (s stream) files() *wal.Log { return s.set.Log() }
+func (s stream) files() *wal.Log { return owner.LendWithoutHolds(s.set.Log(), errHoldOnStream) }
+
+var errHoldOnStream = fmt.Errorf("machine: %w: no hold keeps the records of a stream. Keep them in the state, or hold the set's segments with Set.Log", wal.ErrOwned)

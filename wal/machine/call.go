@@ -21,7 +21,8 @@ import (
 //
 // The error also has its cause:
 //   - That of ctx. If the record had its place in the log by then, the outcome is unknown, and the call goes on in the
-//     background: see [Machine.Sync]. Once the record is durable or lost, Do no longer heeds ctx.
+//     background: see [Machine.Sync]. Once the record is durable or lost, Do no longer heeds ctx: it waits for Apply
+//     and for views.
 //   - [wal.ErrNoSpace]: the disk is full, and a save has failed or freed too little. See [Machine.Shrink].
 //   - [wal.ErrNotReady], [ErrBehind]: try again later.
 //   - [wal.ErrFailed], [ErrApply]: the machine has stopped. Close it, and open it again.

@@ -116,7 +116,7 @@ func TestFullDiskRecoversWhenAHoldEnds(t *testing.T) {
 	onBoth(t, func(t *testing.T, s *site) {
 		s.disk.SetLimit(1 << 20)
 		s.open()
-		hold, err := s.Log().Hold("a copy", 1)
+		hold, err := s.holdable().Hold("a copy", 1)
 		require.NoError(t, err)
 		for err == nil {
 			err = s.try(row(1, 10_000))

@@ -29,7 +29,8 @@
 //	machine.go   Machine, View, Close; progress.go has its place in the log
 //	call.go      Do; admit.go bounds the log, and order.go applies in its order
 //	save.go      when and how to save; snapshot.go writes the chunks
-//	disk.go      the lock of saves, and a full disk; reserve.go holds the space
+//	disk.go      the lock of saves, and a full disk; reserve.go holds the space, and loan.go lends it
+//	nested.go    calls that the code of the user makes
 //	backup.go    Checkpoint
 //	follow.go    a read-only machine
 //	backing.go   a log or a stream

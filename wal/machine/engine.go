@@ -9,8 +9,8 @@ import (
 // State is an engine that keeps its state in memory. R is the result of a change.
 //
 // The machine calls these methods one at a time, and never during a [Machine.View]. So a State needs no lock.
-// The methods and the functions that they return should not call a Machine, nor open or close one. If such a call has to wait
-// for a save, as on a full disk, it returns [wal.ErrNotReady] after three seconds.
+// The methods and the functions that they return must not call their own Machine, nor close any. They should call no other
+// one either: if such a call needs a save, as on a full disk, it returns [wal.ErrNotReady] after three seconds.
 type State[R any] interface {
 	// Apply changes the state by a durable record. The change must depend only on the state and on the
 	// arguments, since each start repeats it. To reject a record, change nothing, and say so in the result.

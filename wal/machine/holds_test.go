@@ -24,8 +24,27 @@ func onLog(t *testing.T, name string, test func(*testing.T, *site)) {
 func (s *site) holdAll() {
 	s.t.Helper()
 	time.Sleep(time.Hour)
-	_, err := s.Log().Hold("sender", 1)
+	_, err := s.holdable().Hold("sender", 1)
 	require.NoError(s.t, err)
+}
+
+// holdable returns the handle of the machine's log that makes holds.
+func (s *site) holdable() *wal.Log {
+	if s.set != nil {
+		return s.set.Log()
+	}
+	return s.Log()
+}
+
+func TestHoldThatWouldKeepNoRecordIsRefused(t *testing.T) {
+	onStream(t, "a shard", func(t *testing.T, s *site) {
+		s.open()
+		_, err := s.Log().Hold("sender", 1)
+		require.ErrorIs(t, err, wal.ErrOwned)
+		require.ErrorContains(t, err, "Set.Log")
+		_, err = s.set.Log().Hold("sender", 1)
+		require.NoError(t, err)
+	})
 }
 
 func TestHoldCanBeMadeAgainAfterOpen(t *testing.T) {

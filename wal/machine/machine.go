@@ -95,7 +95,8 @@ type core struct {
 // and only whole batches. Views run side by side. They wait for Apply and Snapshot, but never for a write or a sync of
 // the machine.
 //
-// Changes wait until read returns. It must not change or keep the state, nor call a Machine except for Stats and Err.
+// Changes wait until read returns. It must not change or keep the state, nor call this Machine except for Stats and Err.
+// For calls of another one, see [State].
 //
 // The errors are [ErrApply], [wal.ErrClosed], and the one that has stopped a follower. View then does not call read. It
 // still works after the log has failed.
@@ -115,8 +116,7 @@ func (m *Machine[S, R]) View(read func(state S)) error {
 // After Open, make your holds again before the first Do, DoBatch, Shrink or Save. The machine drops no record of its own log
 // until then.
 //
-// A hold on the log of a set keeps only its segments: a save still drops the records of the machine's stream. Make such a hold
-// with Set.Log before you open a machine, since Open may change the set.
+// For a machine on a stream, Hold returns ErrOwned, since a save would still drop the records.
 func (m *Machine[S, R]) Log() *wal.Log { return m.log.files() }
 
 // Err returns nil until the machine has stopped or is closed, and then the reason. To go on, close it and open it
