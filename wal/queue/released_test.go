@@ -74,3 +74,19 @@ func TestReleasedQueuesGoOnAfterALoss(t *testing.T) {
 		require.NoError(t, q.Close())
 	}
 }
+
+// The sample is a restored backup of items 1 and 2. Two more were put after the restore.
+func TestAStoredQueueKeepsItsSkip(t *testing.T) {
+	const skipped = 322087228218780
+	dir := sample.Unpack(t, "91221b69-skipped", "34d89c2c2225f465b7107b03d6523c898de4433116afee9178f8db220786b72c")
+	q, err := queue.Open(filepath.Join(dir, "queue"), nil)
+	require.NoError(t, err)
+	r := &rig{Queue: q, t: t}
+	require.EqualValues(t, skipped+2, r.putOne())
+	for n, id := range (ids{1, 2, skipped, skipped + 1}) {
+		item := r.next("a")
+		require.Equal(t, id, item.ID)
+		require.Equal(t, dataOf(queue.ID(n+1), 100), item.Data)
+	}
+	require.NoError(t, r.Close())
+}

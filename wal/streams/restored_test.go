@@ -2,10 +2,12 @@ package streams
 
 import (
 	"errors"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/testkit/sample"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -75,4 +77,18 @@ func TestNoCrashInTheFirstOpenOfACopyLosesAMark(t *testing.T) {
 			require.Equal(t, []string{"a", "b"}, refusedStreams(openCopy(t, after)))
 		}
 	}
+}
+
+// The sample is a restored backup with the raft nodes "a" and "b". Only "a" was accepted.
+func TestAStoredSetKeepsTheMarkOfAStream(t *testing.T) {
+	dir := sample.Unpack(t, "91221b69-marked", "ec4b371a1b91705cead782fda6ac28768a47c7abef5f3895c18cb5f815740b15")
+	set, err := Open(filepath.Join(dir, "set"), nil)
+	require.NoError(t, err)
+	require.Equal(t, []string{"b"}, refusedStreams(set))
+	for _, st := range set.Streams() {
+		record, err := st.Read(1, nil)
+		require.NoError(t, err)
+		require.Equal(t, st.Name(), string(record))
+	}
+	require.NoError(t, set.Close())
 }
