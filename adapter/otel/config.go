@@ -39,8 +39,8 @@ type Config struct {
 	// ImportFrom names another storage extension. Each client copies its data from there, once.
 	ImportFrom *component.ID `mapstructure:"import_from"`
 
-	// FSync makes each change durable before its call returns. The exception is that a queue has taken or sent an item.
-	// By default only a queue's new items are durable at once, and other changes within a second.
+	// FSync makes each change durable before its call returns. By default only the changes of an exporter are. Those of other
+	// components survive a kill at once, and are durable within a second. That a queue has taken or sent an item always waits for that second.
 	FSync bool `mapstructure:"fsync,omitempty"`
 
 	// Timeout is how long a client waits while another process has its log. The default is a second.

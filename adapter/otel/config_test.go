@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/collector/component"
 	"go.opentelemetry.io/collector/confmap"
+	"go.opentelemetry.io/collector/extension/xextension/storage"
 
 	"github.com/tidemark/tidemark/wal"
 )
@@ -54,20 +56,29 @@ func TestEncryptionWithoutAKeyFileIsRefused(t *testing.T) {
 	require.NoError(t, printed.Unmarshal(defaultConfig()))
 }
 
-func TestFSyncWritesEachChangeBeforeItReturns(t *testing.T) {
-	for fsync, want := range map[bool][]int{false: {0, 0}, true: {1, 0}} {
+func TestEachChangeThatHasReturnedSurvivesAKill(t *testing.T) {
+	for _, kind := range []component.Kind{component.KindReceiver, component.KindExporter} {
 		synctest.Test(t, func(t *testing.T) {
-			config := Config{Directory: t.TempDir(), FSync: fsync}
-			afterKill := func() map[string]string {
-				dir := t.TempDir()
-				require.NoError(t, os.CopyFS(dir, os.DirFS(config.Directory)))
-				return content(t, newExtension(t, Config{Directory: dir}))
+			open := func(dir string) storage.Client {
+				c, err := newExtension(t, Config{Directory: dir}).GetClient(ctx, kind, component.MustNewID("some"), "")
+				require.NoError(t, err)
+				return c
 			}
-			c := clientOf(t, newExtension(t, config))
+			dir := t.TempDir()
+			afterKill := func() string {
+				left := t.TempDir()
+				require.NoError(t, os.CopyFS(left, os.DirFS(dir)))
+				value, err := open(left).Get(ctx, "offset")
+				require.NoError(t, err)
+				return string(value)
+			}
+			c := open(dir)
 			require.NoError(t, c.Set(ctx, "offset", []byte("7")))
-			require.Len(t, afterKill(), want[0], "after the Set")
+			require.Equal(t, "7", afterKill())
 			require.NoError(t, c.Delete(ctx, "offset"))
-			require.Len(t, afterKill(), want[1], "after the Delete")
+			require.Empty(t, afterKill())
+			require.NoError(t, c.Batch(ctx, storage.DeleteOperation("other"), storage.SetOperation("offset", []byte("8"))))
+			require.Equal(t, "8", afterKill())
 		})
 	}
 }

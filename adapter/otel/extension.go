@@ -111,7 +111,7 @@ func (e *storageExtension) open(ctx context.Context, o owner) (*storageClient, e
 	logger := e.settings.Logger.With(zap.Stringer("client", o))
 	opts := store.Options{
 		Codec: codec, Logger: slog.New(zapHandler{logger}), Counters: new(store.Counters), MaxSize: int64(e.config.MaxSize),
-		SyncAll: e.config.FSync,
+		SyncAll: e.config.FSync || o.kind == component.KindExporter, // nearly all writes of an exporter are new items
 	}
 	if err := e.takeOver(ctx, o, dir, opts); err != nil {
 		return nil, err

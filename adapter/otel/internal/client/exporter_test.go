@@ -22,7 +22,7 @@ type exporter struct {
 }
 
 func startExporter(d *waltest.Disk, maxSize int64) (*exporter, error) {
-	return startWith(store.Options{FS: d.FS(), SegmentSize: 16 << 10, MaxSize: maxSize})
+	return startWith(store.Options{FS: d.FS(), SegmentSize: 16 << 10, MaxSize: maxSize, SyncAll: true})
 }
 
 func startWith(opts store.Options) (*exporter, error) {

@@ -9,8 +9,8 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// maxPending is the size in bytes of the pending values above which the next Set writes them.
-const maxPending = 8 << 20
+// maxUnsynced is the size in bytes of the values without a sync, above which the next Set syncs them.
+const maxUnsynced = 8 << 20
 
 var (
 	// ErrLimit means that a batch would take the store above Options.MaxSize.
@@ -37,7 +37,7 @@ type Op struct {
 	Value []byte
 }
 
-// change is a Set or a Delete that the log does not have yet.
+// change is a Set or a Delete that is not durable yet.
 type change struct {
 	value    []byte // nil deletes
 	replaced run    // the item with this key in the log
@@ -75,11 +75,11 @@ func (cs *changes) drop(key string) {
 	delete(cs.byKey, key)
 }
 
-// Batch does all of ops in order, or none of them. If it sets a numbered key, it returns once it and all earlier
-// batches are durable. Other changes may wait for that, or for Sync. A batch without a Set fails only with [ErrRead].
+// Batch does all of ops in order, or none of them. When it returns, its changes and all earlier ones survive a kill of the
+// process. If it sets a numbered key, or with Options.SyncAll, they are durable. Otherwise they wait for Sync.
 //
-// With Options.SyncAll no change waits. If a batch of deletions cannot be written, Batch returns the error. The deletions
-// then stay pending, since they may free a full disk.
+// If a batch of deletions cannot be written, Batch returns the error. The deletions then stay pending, since they may free
+// a full disk.
 func (s *Store) Batch(ops []Op) error {
 	couldWrite := s.err == nil
 	err := s.tryBatch(ops)
@@ -104,26 +104,40 @@ func (s *Store) tryBatch(ops []Op) error {
 		return err
 	}
 	growth := cs.growth
-	mustWrite := false
+	hasSet := false
+	when := later
+	if s.opts.SyncAll || s.unsynced.size > maxUnsynced {
+		when = atOnce
+	}
 	for key, c := range cs.byKey {
 		growth -= s.pending.byKey[key].growth(key)
-		if c.value != nil && (s.opts.SyncAll || isNumbered(key) || s.err != nil || s.pending.size > maxPending) {
-			mustWrite = true
+		hasSet = hasSet || c.value != nil
+		if c.value != nil && isNumbered(key) {
+			when = atOnce
 		}
 	}
 	switch {
 	case s.opts.MaxSize > 0 && growth > 0 && s.size()+growth > s.opts.MaxSize:
 		err = fmt.Errorf("%w: %d of %d bytes are in use, and %d more do not fit", ErrLimit, s.size(), s.opts.MaxSize, growth)
-	case mustWrite:
-		err = s.write(cs, freeSpace)
+	case hasSet:
+		err = s.write(cs, freeSpace, when)
 		s.count()
-	case s.opts.SyncAll && len(cs.byKey) > 0:
+	case len(cs.byKey) > 0:
 		s.postpone(cs)
-		err = s.Sync()
-	default:
-		s.postpone(cs)
+		err = s.writeDeletions(when)
 	}
 	return err
+}
+
+func (s *Store) writeDeletions(when syncing) error {
+	if when == atOnce || s.err != nil {
+		return s.Sync()
+	}
+	if err := s.write(changes{}, keptSpace, later); err != nil {
+		return s.Sync() // it frees space, or opens the log again
+	}
+	s.count()
+	return nil
 }
 
 // Stage is like Batch, but leaves all changes pending, and ignores MaxSize. It fails only with [ErrRead].

@@ -103,11 +103,11 @@ func (s *Store) fill(keys []string, get func([]Op) error) error {
 		if int64(s.pending.size) < s.opts.SegmentSize/8 {
 			continue
 		}
-		if err := s.write(changes{}, freeSpace); err != nil {
+		if err := s.write(changes{}, freeSpace, atOnce); err != nil {
 			return err
 		}
 	}
-	return s.write(changes{}, freeSpace)
+	return s.write(changes{}, freeSpace, atOnce)
 }
 
 func writeNote(on files.FS, dir string) error {

@@ -1,9 +1,22 @@
 package store
 
-import "github.com/tidemark/tidemark/wal"
+import (
+	"errors"
 
-// load builds the index from the newest snapshot and the records after it.
-func (s *Store) load() error {
+	"github.com/tidemark/tidemark/wal"
+)
+
+// load returns the store in log. After an error it closes log.
+func load(dir string, opts Options, log *wal.Log) (*Store, error) {
+	s := &Store{dir: dir, opts: opts, log: log, found: map[uint64]run{}}
+	if err := s.loadIndex(); err != nil {
+		return nil, errors.Join(err, log.Close())
+	}
+	return s, nil
+}
+
+// loadIndex builds the index from the newest snapshot and the records after it.
+func (s *Store) loadIndex() error {
 	first, last := s.log.Bounds()
 	s.index = newIndex(mark{lsn: first})
 	if err := s.loadSnapshot(first, last+1); err != nil {

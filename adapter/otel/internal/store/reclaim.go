@@ -94,7 +94,7 @@ func (s *Store) rewriteBefore(front wal.LSN) error {
 		c.value = value
 		cs.put(key, c)
 		if int64(cs.size) >= s.opts.SegmentSize/8 {
-			err = s.write(cs, keptSpace)
+			err = s.write(cs, keptSpace, atOnce)
 			cs = changes{}
 		}
 		return err
@@ -112,7 +112,7 @@ func (s *Store) rewriteBefore(front wal.LSN) error {
 	if err := s.walkRuns(front, rewrite); err != nil {
 		return err
 	}
-	return s.write(cs, keptSpace)
+	return s.write(cs, keptSpace, atOnce)
 }
 
 // dropDeletedItems applies the pending deletions of numbered keys to the index, although the log cannot take them.

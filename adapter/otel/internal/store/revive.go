@@ -21,14 +21,43 @@ func (s *Store) reopen() error {
 	opts := s.opts.forLog()
 	opts.MustExist = true
 	opts.ExpectLSN = s.index.end.lsn - 1
+	if len(s.unsynced.byKey) > 0 {
+		opts.ExpectLSN = s.log.DurableLSN()
+	}
 	log, err := wal.Open(s.dir, opts)
 	if err != nil {
 		return err
+	}
+	if log.LastLSN() < s.index.end.lsn-1 {
+		return s.reload(log)
 	}
 	s.log = log
 	s.reader = nil
 	s.counted.syncs = 0
 	s.counted.bytes = 0
+	return nil
+}
+
+// reload goes on with a log that has lost records without a sync. Their changes become pending again.
+func (s *Store) reload(log *wal.Log) error {
+	var ops []Op
+	for _, cs := range []changes{s.unsynced, s.pending} {
+		for key, c := range cs.byKey {
+			op := Op{Set, key, c.value}
+			if c.value == nil {
+				op.Verb = Delete
+			}
+			ops = append(ops, op)
+		}
+	}
+	loaded, err := load(s.dir, s.opts, log)
+	if err != nil {
+		return err
+	}
+	if err := loaded.Stage(ops); err != nil {
+		return errors.Join(err, log.Close())
+	}
+	*s = *loaded
 	return nil
 }
 

@@ -20,7 +20,7 @@ type Options struct {
 	Counters    *Counters
 	MaxSize     int64 // bytes of keys and values; 0: no limit
 	SegmentSize int64 // bytes; by default 16 MiB, or less for a small MaxSize
-	SyncAll     bool  // each Batch returns only once its changes are durable
+	SyncAll     bool  // each Batch returns only once its changes are durable. That makes the syncs of a queue faster
 }
 
 // Counters are the figures of a store. Any goroutine may read them.
@@ -50,9 +50,10 @@ type Store struct {
 
 	// The content is that of index, with pending on top.
 	index        *index
-	pending      changes
-	batches      uint64 // calls of Batch
-	indexIsAhead bool   // it has dropped values that no record deletes, so the log needs a snapshot
+	pending      changes // the log lacks these
+	unsynced     changes // the log and index have these, but no sync has covered them
+	batches      uint64  // calls of Batch
+	indexIsAhead bool    // it has dropped values that no record deletes, so the log needs a snapshot
 	unreadable   []*Unreadable
 
 	// These only save reads.
@@ -86,9 +87,9 @@ func Open(dir string, opts Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{dir: dir, opts: opts, log: log, found: map[uint64]run{}}
-	if err := s.load(); err != nil {
-		return nil, errors.Join(err, log.Close())
+	s, err := load(dir, opts, log)
+	if err != nil {
+		return nil, err
 	}
 	// reclaim opens each segment, which would slow the start of a large backlog. Other logs must not wait: the run may be short.
 	if n := int64(log.Stats().Segments); n > 32 && s.size() > n*opts.SegmentSize/4 {
@@ -103,6 +104,9 @@ func (o Options) forLog() *wal.Options {
 		FS: o.FS, Codec: o.Codec, Logger: o.Logger, FilePerm: 0o600, PassDamage: true,
 		SegmentSize: o.SegmentSize, MaxRecordSize: 1 << 30, KeepFree: o.SegmentSize / 8, IndexMemory: 1 << 20,
 	}
+	if !o.SyncAll {
+		log.Sync = wal.SyncNone
+	}
 	owner.Grant(log, owner.Otel)
 	return log
 }
@@ -115,9 +119,15 @@ func (s *Store) Sync() error {
 		s.err = err
 		return err
 	}
-	err := s.write(changes{}, keptSpace)
+	err := s.write(changes{}, keptSpace, atOnce)
 	if err != nil {
 		s.dropDeletedItems()
+	}
+	if len(s.unsynced.byKey) > 0 { // write has failed. The older values of these keys must stay until the new ones are durable
+		if s.log.Sync() != nil {
+			return err
+		}
+		s.unsynced = changes{}
 	}
 	s.dropDeadNotes()
 	if s.untilReclaim <= 0 || errors.Is(s.err, wal.ErrNoSpace) {

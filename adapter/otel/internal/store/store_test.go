@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -22,7 +23,7 @@ func TestStoreIsAMap(t *testing.T) {
 	}
 }
 
-// compareWithMap lets calls of the disk fail for odd seeds. A batch that fails must change nothing.
+// compareWithMap lets calls of the disk fail for odd seeds. A batch that fails must change nothing, unless it only deletes.
 func compareWithMap(t *testing.T, seed uint64) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	d := waltest.New(4096)
@@ -50,6 +51,9 @@ func compareWithMap(t *testing.T, seed uint64) {
 			model = next
 		} else {
 			require.EqualValues(t, 1, seed%2, "step %d: %v", step, err)
+			if !errors.Is(err, ErrRead) && !leavesASet(ops) {
+				model = next
+			}
 		}
 
 		switch n := random.IntN(100); {
@@ -77,6 +81,17 @@ func compareWithMap(t *testing.T, seed uint64) {
 		}
 		require.Zero(t, s.opts.Counters.Damaged.Load())
 	}
+}
+
+// leavesASet reports whether the last change of some key is a Set.
+func leavesASet(ops []Op) bool {
+	last := map[string]Verb{}
+	for _, op := range ops {
+		if op.Verb != Get {
+			last[op.Key] = op.Verb
+		}
+	}
+	return slices.Contains(slices.Collect(maps.Values(last)), Set)
 }
 
 func randomOp(random *rand.Rand, top *int) Op {
@@ -160,7 +175,7 @@ func TestSmallDiskRefusesNothingWhileDeletedItemsFillIt(t *testing.T) {
 	require.Zero(t, s.opts.Counters.Refused.Load())
 }
 
-func TestLargeCheckpointIsWrittenOnceForEachSync(t *testing.T) {
+func TestLargeCheckpointIsWrittenOnceForEachSet(t *testing.T) {
 	const size = 8 * segmentSize
 	s := open(t, on(waltest.New(4096)))
 	for n := range 50 {
@@ -169,7 +184,7 @@ func TestLargeCheckpointIsWrittenOnceForEachSync(t *testing.T) {
 			require.NoError(t, s.Sync())
 		}
 	}
-	require.Less(t, s.opts.Counters.Written.Load(), int64(11*size))
+	require.Less(t, s.opts.Counters.Written.Load(), int64(51*size))
 	require.Less(t, must(s.log.LiveBytes()), int64(2*size))
 	require.Equal(t, value(49, size), get(t, reopen(t, s), "files"))
 }
@@ -202,6 +217,48 @@ func TestLimitRefusesOnlyGrowth(t *testing.T) {
 	do(t, s, remove(2))
 	do(t, s, put(4, 80))
 	require.EqualValues(t, 2, s.opts.Counters.Refused.Load())
+}
+
+func TestValuesSurviveAKillAndShareOneSync(t *testing.T) {
+	d := waltest.New(4096)
+	s := open(t, on(d))
+	do(t, s, Op{Set, "gone", value(0, 8)})
+	require.NoError(t, s.Sync())
+	syncs := s.opts.Counters.Syncs.Load()
+	for n := range 20 {
+		do(t, s, Op{Set, "name", value(n, 8)})
+	}
+	do(t, s, Op{Delete, "gone", nil})
+	want := map[string][]byte{"name": value(19, 8)}
+	require.Equal(t, want, must(content(open(t, on(d.State().Newest().Disk())))), "after a kill")
+	require.Equal(t, syncs, s.opts.Counters.Syncs.Load())
+
+	require.NoError(t, s.Sync())
+	require.Equal(t, want, must(content(open(t, on(d.State().Oldest().Disk())))), "after a power loss")
+	require.Equal(t, syncs+1, s.opts.Counters.Syncs.Load())
+}
+
+func TestItemIsDurableAtOnce(t *testing.T) {
+	d := waltest.New(4096)
+	do(t, open(t, on(d)), put(1, 8))
+	require.Equal(t, value(1, 8), get(t, open(t, on(d.State().Oldest().Disk())), "1"), "after a power loss")
+}
+
+func TestValuesThatAFailedSyncHasTakenAreWrittenAgain(t *testing.T) {
+	d := waltest.New(4096)
+	s := open(t, on(d))
+	do(t, s, Op{Set, "gone", value(0, 8)}, put(1, 8))
+	do(t, s, Op{Set, "name", value(2, 8)}, Op{Set, "empty", nil})
+	do(t, s, Op{Delete, "gone", nil})
+	left := d.State().Oldest().Disk() // the kernel drops the pages of a failed sync
+	d.Fail(waltest.Fault{Match: func(c waltest.Call) bool { return c.Op == waltest.Sync }})
+	require.Error(t, s.Sync())
+
+	s.opts.FS = left.FS()
+	require.NoError(t, s.Sync())
+	want := map[string][]byte{"1": value(1, 8), "name": value(2, 8), "empty": {}}
+	require.Equal(t, want, must(content(s)))
+	require.Equal(t, want, must(content(open(t, on(left.State().Oldest().Disk())))), "after a power loss")
 }
 
 func TestSyncAllSurvivesAPowerLossAndFreesAFullDisk(t *testing.T) {

@@ -19,13 +19,27 @@ const (
 	keptSpace              // it may take that too, since it helps to free space
 )
 
-// write appends the pending changes and cs in one step, with one sync. After an error the content is as before.
-func (s *Store) write(cs changes, may space) error {
-	if len(s.pending.byKey)+len(cs.byKey) == 0 && (!s.indexIsAhead || s.firstHidden() != nil) {
+// syncing says when a write becomes durable.
+type syncing int
+
+const (
+	atOnce syncing = iota // with all earlier writes
+	later                 // with the next write that syncs at once
+)
+
+// write appends the pending changes and cs in one step, with at most one sync. After an error the content is as before.
+func (s *Store) write(cs changes, may space, when syncing) error {
+	var records []record
+	if len(s.pending.byKey)+len(cs.byKey) > 0 || s.indexIsAhead && s.firstHidden() == nil {
+		records = s.recordsFor(cs)
+	} else if when == later || len(s.unsynced.byKey) == 0 {
 		return nil
 	}
-	records := s.recordsFor(cs)
-	if err := s.append(records, may); err != nil {
+	err := s.append(records, may)
+	if err == nil && when == atOnce && !s.opts.SyncAll {
+		err = s.log.Sync()
+	}
+	if err != nil {
 		if s.err == nil || !errors.Is(err, wal.ErrClosed) { // else s.err says why it is closed
 			s.err = err
 		}
@@ -45,9 +59,23 @@ func (s *Store) write(cs changes, may space) error {
 			s.untilSnapshot = s.snapshotInterval(r)
 		}
 	}
+	if when == atOnce {
+		s.unsynced = changes{}
+	} else {
+		s.noteUnsynced(records)
+	}
 	s.pending = changes{}
 	s.indexIsAhead = false
 	return nil
+}
+
+// noteUnsynced keeps a copy of each change, since a failed sync may take its record.
+func (s *Store) noteUnsynced(records []record) {
+	for _, r := range records {
+		if r.kind != snapshotRecord {
+			s.unsynced.put(r.key, change{value: slices.Clone(r.value)})
+		}
+	}
 }
 
 // snapshotInterval bounds the replay of Open, and keeps snapshots below a fifth of the log.
@@ -95,6 +123,9 @@ func (c change) record(key string) record {
 }
 
 func (s *Store) append(records []record, may space) error {
+	if len(records) == 0 {
+		return nil
+	}
 	next := s.index.end.lsn
 	s.batch.Reset()
 	s.batch.SetFirst(next)
@@ -114,7 +145,7 @@ func (s *Store) append(records []record, may space) error {
 		copy(data[len(head):], r.value)
 	}
 	_, err := s.log.AppendBatch(&s.batch)
-	if s.batch.Size() > maxPending {
+	if s.batch.Size() > maxUnsynced {
 		s.batch = wal.Batch{}
 	}
 	return err
