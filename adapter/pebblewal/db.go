@@ -43,8 +43,9 @@ type DB struct {
 	unflushed   atomic.Uint64 // bytes that Pebble got since a flush last ended
 
 	// Written by Pebble's listener.
-	flushIsFull atomic.Bool // the last flush found no space
-	hasManifest atomic.Bool // Pebble has created a manifest since Open
+	flushErr    atomic.Pointer[error] // of the last flush; nil if it has succeeded
+	flushFailed chan struct{}         // a signal for Close
+	hasManifest atomic.Bool           // Pebble has created a manifest since Open
 
 	// Close waits for the calls, because Pebble panics if it is used after its Close.
 	gate   sync.RWMutex // orders calls.Add before the closing of closed
@@ -94,19 +95,34 @@ func (db *DB) Compact(ctx context.Context, start, end []byte, parallelize bool) 
 }
 
 // Close waits for the calls in progress, makes all writes durable, and closes Pebble and the log.
-// It does not flush: the next Open replays the log. As with Pebble, the caller must first close all
-// iterators, snapshots and results of Get.
+// As with Pebble, the caller must first close all iterators, snapshots and results of Get.
+//
+// Close flushes, so plain Pebble then finds every write in dir/pebble. If it cannot, as on a full disk or after
+// wal.ErrFailed, the log still has the writes, and plain Pebble refuses the directory. That is no error of Close.
 //
 // Later calls of other methods return wal.ErrClosed, and so does a running Follow. Further calls of
 // Close return the same result. A hook or an event listener must not call Close.
 func (db *DB) Close() error { return wrap("close", db.shutOnce()) }
 
-// shut also closes a DB that Open has not finished.
-func (db *DB) shut() (err error) {
+func (db *DB) flushAndShut() error {
+	db.endCalls()
+	err := db.flushLast()
+	if err == nil {
+		err = unguard(db.opts.fs(), db.pebbleDir, tablesGuard)
+	}
+	db.warn("Close has left batches to the next Open, so plain Pebble refuses the database", err)
+	return db.shut()
+}
+
+func (db *DB) endCalls() {
 	db.gate.Lock()
 	close(db.closed)
 	db.gate.Unlock()
 	db.calls.Wait()
+}
+
+// shut closes Pebble and the log, also if Open has not finished. No call may run.
+func (db *DB) shut() (err error) {
 	if db.pebble != nil {
 		err = db.pebble.Close()
 	}

@@ -62,8 +62,8 @@
 // # From and to plain Pebble
 //
 // Move the directory of a closed Pebble database to dir/pebble, and call [Attach]. To go back, call
-// [Detach]. Until then, never open dir/pebble for writing with pebble.Open. It lacks the newest
-// batches, and the next replay would apply them over your writes.
+// [Detach]. Until then, plain Pebble refuses dir. It refuses dir/pebble too, unless [DB.Close] has
+// flushed all batches. Empty files whose names begin with "marker.pebblewal" cause both refusals.
 //
 // # Format
 //

@@ -20,7 +20,7 @@ import (
 )
 
 // manySegments is the number of segments above which Open flushes. Each run that writes adds one.
-// A program that starts often and writes little would never fill a memtable, and keep them all.
+// A program that is often killed and writes little would never fill a memtable, and keep them all.
 const manySegments = 32
 
 // Open opens the database in dir, and replays the batches that Pebble has not flushed. If there is
@@ -39,6 +39,9 @@ func Open(dir string, opts *Options) (*DB, error) {
 	db, err := open(dir, opts, toUse)
 	if err != nil {
 		return nil, wrap("open "+dir, err)
+	}
+	if err := guardAll(db.opts.fs(), dir); err != nil {
+		return nil, wrap("open "+dir, errors.Join(err, db.shut()))
 	}
 	db.calls.Go(db.trimLoop)
 	if db.log.Stats().Segments > manySegments && db.canFlush() {
@@ -63,7 +66,7 @@ func Open(dir string, opts *Options) (*DB, error) {
 func Attach(dir string, opts *Options) error {
 	db, err := open(dir, opts, toAttach)
 	if err == nil {
-		err = db.shut()
+		err = errors.Join(guard(db.opts.fs(), dir, placeGuard), db.shut())
 	}
 	return wrap("attach "+dir, err)
 }
@@ -75,9 +78,19 @@ func Attach(dir string, opts *Options) error {
 func Detach(dir string, opts *Options) error {
 	db, err := open(dir, opts, toDetach)
 	if err == nil {
-		err = errors.Join(db.unbind(), db.shut())
+		err = errors.Join(db.detach(dir), db.shut())
 	}
 	return wrap("detach "+dir, err)
+}
+
+func (db *DB) detach(dir string) error {
+	if err := db.unbind(); err != nil {
+		return err
+	}
+	if err := unguard(db.opts.fs(), db.pebbleDir, tablesGuard); err != nil {
+		return err
+	}
+	return unguard(db.opts.fs(), dir, placeGuard)
 }
 
 // A purpose says why a database is opened.
@@ -106,9 +119,10 @@ func open(dir string, opts *Options, why purpose) (*DB, error) {
 		isApplied:   func(key []byte) bool { return bytes.Equal(key, o.AppliedKey) },
 		trimWanted:  make(chan struct{}, 1),
 		flushWanted: make(chan struct{}, 1),
+		flushFailed: make(chan struct{}, 1),
 		closed:      make(chan struct{}),
 	}
-	db.shutOnce = sync.OnceValue(db.shut)
+	db.shutOnce = sync.OnceValue(db.flushAndShut)
 	if err := db.start(why); err != nil {
 		return nil, errors.Join(err, db.shut())
 	}
@@ -225,7 +239,7 @@ func (db *DB) noLog() error {
 }
 
 func (db *DB) peek() (*pebble.DBDesc, error) {
-	desc, err := pebble.Peek(db.pebbleDir, db.opts.fs())
+	desc, err := pebble.Peek(db.pebbleDir, pastGuard{db.opts.fs()})
 	if errors.Is(err, fs.ErrNotExist) {
 		return &pebble.DBDesc{}, nil
 	}
@@ -246,6 +260,11 @@ func (db *DB) openPebble(why purpose) error {
 	}
 	o.EventListener = db.listener(o.EventListener)
 	o.Experimental.SpanPolicyFunc = db.splitAtMark(o.Experimental.SpanPolicyFunc)
+	o = o.Clone()
+	if o.FS == nil {
+		o.WithFSDefaults()
+	}
+	o.FS = pastGuard{o.FS}
 	db.pebble, err = pebble.Open(db.pebbleDir, o)
 	return err
 }

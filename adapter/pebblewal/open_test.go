@@ -147,7 +147,7 @@ func TestAttachAfterTheLossOfTheLog(t *testing.T) {
 	flush(t, db)
 	add(t, db, "a=lost")
 	before := firstRun(t, db, 2)
-	require.NoError(t, db.Close())
+	require.NoError(t, db.CloseUnflushed())
 	require.NoError(t, d.RemoveAll("db/log"))
 	fails(t, pebblewal.Detach("db", o), pebblewal.ErrNoLog, "Attach")
 	for range 2 {
@@ -173,8 +173,9 @@ func TestWritesGoOnWithoutAutomaticCompactions(t *testing.T) {
 }
 
 func TestSecondDatabaseInTheDirectoryIsNotToBeAttached(t *testing.T) {
-	_, o := fresh()
+	d, o := fresh()
 	require.NoError(t, open(t, "db", o).Close())
+	require.NoError(t, d.Remove("db/"+placeGuard)) // old releases leave none
 	plain, err := pebble.Open("db", o.Pebble)
 	require.NoError(t, err)
 	require.NoError(t, plain.Close())
@@ -252,7 +253,8 @@ func TestOpenDropsWhatAnEarlierRunHasFlushed(t *testing.T) {
 		flush(t, db)
 		add(t, db, "a=3")
 		o.Retain = 0
-		db = reopen(t, db, o)
+		require.NoError(t, db.CloseUnflushed())
+		db = open(t, "db", o)
 		synctest.Wait()
 		require.EqualValues(t, 3, db.Log().FirstLSN())
 	})

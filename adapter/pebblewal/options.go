@@ -44,7 +44,7 @@ type Options struct {
 	LogDir string
 
 	// LogIsLost lets [Attach] give a new log to a database that has lost its log, or the batches
-	// in it. The database then loses the batches that Pebble has not flushed, even after a clean Close.
+	// in it. The database then loses the batches that Pebble has not flushed.
 	LogIsLost bool
 
 	// AppliedKey is the key under which Pebble stores how much of the log it has; empty:

@@ -196,6 +196,9 @@ func (db *DB) checkpoint(dir string) (wal.LSN, error) {
 	if err := db.pebble.Checkpoint(filepath.Join(dir, pebbleName)); err != nil {
 		return 0, err
 	}
+	if err := guardAll(db.opts.fs(), dir); err != nil {
+		return 0, err
+	}
 	logDir := filepath.Join(dir, logName)
 	defer owner.CopiesRest(db.log, logDir)()
 	return db.log.Checkpoint(logDir)

@@ -32,7 +32,7 @@ func written(t *testing.T, all int, retain uint64) (*waltest.Disk, string) {
 	}
 	segments := db.Log().Segments()
 	require.Len(t, segments, 1)
-	require.NoError(t, db.Close())
+	require.NoError(t, db.CloseUnflushed())
 	return d, segments[0].Path
 }
 
@@ -84,7 +84,7 @@ func TestSalvageGivesUpNoBatch(t *testing.T) {
 			db := open(t, "db", o)
 			require.NoError(t, step(db, 0, 9, nil))
 			newest := db.Log().Segments()[1].Path
-			require.NoError(t, db.Close())
+			require.NoError(t, db.CloseUnflushed())
 			require.NoError(t, d.Remove(newest))
 		},
 		"another database": func(d *waltest.Disk, _ string, o *pebblewal.Options) {
@@ -151,7 +151,7 @@ func TestLogIsLostDropsNoBatchThatPebbleLacks(t *testing.T) {
 	add(t, db, "a=1")
 	flush(t, db)
 	add(t, db, "a=2")
-	require.NoError(t, db.Close())
+	require.NoError(t, db.CloseUnflushed())
 	require.NoError(t, os.Rename("old/log", "old.log"))
 	o.LogIsLost, o.LogDir = true, "db/log"
 	require.ErrorIs(t, pebblewal.Attach("old", o), pebblewal.ErrMismatch, "Attach has dropped a batch")

@@ -37,13 +37,7 @@ func (db *DB) Flush(ctx context.Context) error {
 
 // flush returns once Pebble's tables have all applied batches, and their mark.
 func (db *DB) flush(ctx context.Context) error {
-	db.feed.take()
-	err := db.applyMarked(new(pebble.Batch), db.Applied())
-	db.feed.release()
-	if err != nil {
-		return err
-	}
-	done, err := db.pebble.AsyncFlush()
+	done, err := db.beginFlush()
 	if err != nil {
 		return err
 	}
@@ -55,6 +49,48 @@ func (db *DB) flush(ctx context.Context) error {
 	case <-db.closed:
 		return wal.ErrClosed
 	}
+}
+
+func (db *DB) beginFlush() (done <-chan struct{}, err error) {
+	db.feed.take()
+	err = db.applyMarked(new(pebble.Batch), db.Applied())
+	db.feed.release()
+	if err != nil {
+		return nil, err
+	}
+	return db.pebble.AsyncFlush()
+}
+
+// flushLast returns nil once Pebble's tables have all batches of the log. No call may run. Unlike flush, it does not
+// wait while Pebble repeats a flush that fails.
+func (db *DB) flushLast() error {
+	if err := db.log.Err(); errors.Is(err, wal.ErrFailed) { // its files may have batches with an unknown outcome
+		return err
+	}
+	if err := db.catchUp(db.log.LastLSN()); err != nil {
+		return err
+	}
+	if m, err := db.flushedMark(); err != nil || m.applied == db.Applied() {
+		return err
+	}
+	if err := db.flushErr.Load(); err != nil { // beginFlush could wait in a write stall
+		return *err
+	}
+	if !db.hasSpaceFor(min(db.pebble.Metrics().MemTable.Size, db.opts.Pebble.MemTableSize)) {
+		return fmt.Errorf("%w: Pebble cannot flush to %s", wal.ErrNoSpace, db.pebbleDir)
+	}
+	done, err := db.beginFlush()
+	for err == nil {
+		select {
+		case <-done:
+			return nil
+		case <-db.flushFailed: // the signal may be old
+			if failure := db.flushErr.Load(); failure != nil {
+				err = *failure
+			}
+		}
+	}
+	return err
 }
 
 // trim drops the flushed batches from the log, and returns the first LSN that it wants to keep.
@@ -104,15 +140,18 @@ func (db *DB) trimLoop() {
 
 // canFlush reports whether Pebble's disk may have space for a flush. Pebble repeats a failed flush
 // without a pause, and ends the process if it cannot write its manifest.
-func (db *DB) canFlush() bool {
+func (db *DB) canFlush() bool { return db.hasSpaceFor(db.opts.Pebble.MemTableSize) }
+
+// hasSpaceFor is canFlush for memtables of that many bytes.
+func (db *DB) hasSpaceFor(size uint64) bool {
 	usage, err := db.opts.fs().GetDiskUsage(db.pebbleDir)
-	return err != nil || usage.AvailBytes > 2*db.opts.Pebble.MemTableSize
+	return err != nil || usage.AvailBytes > 2*size
 }
 
 // hasRoom returns wal.ErrNoSpace while Pebble repeats a flush on a full disk. Further writes would
 // fill its memtables, and then wait without a limit.
 func (db *DB) hasRoom() error {
-	if db.flushIsFull.Load() {
+	if err := db.flushErr.Load(); err != nil && vfs.IsNoSpaceError(*err) {
 		return fmt.Errorf("%w: Pebble cannot flush to %s: free space on that disk", wal.ErrNoSpace, db.pebbleDir)
 	}
 	return nil
@@ -142,10 +181,13 @@ func (db *DB) listener(callers *pebble.EventListener) *pebble.EventListener {
 	}
 	flushEnd, manifestCreated := l.FlushEnd, l.ManifestCreated
 	l.FlushEnd = func(info pebble.FlushInfo) {
-		db.flushIsFull.Store(vfs.IsNoSpaceError(info.Err))
 		if info.Err == nil {
+			db.flushErr.Store(nil)
 			db.unflushed.Store(0)
 			signal(db.trimWanted)
+		} else {
+			db.flushErr.Store(&info.Err)
+			signal(db.flushFailed)
 		}
 		if flushEnd != nil {
 			flushEnd(info)
