@@ -34,6 +34,8 @@
 //	*.tmp                     a file that is being made, or that waits to be reused;
 //	                          may be deleted when no writer runs
 //	*.quarantined             a segment that a recovery has set aside; never read
+//	10000000000000000000      an empty directory and a text: they keep tidwall/wal out of a log
+//	10000000000000000000.END  of adapter/tidwall, and mean nothing to readers
 //
 // A name that begins with a dot never belongs to the log. Readers refuse a log with any other
 // name in *.seg that is not the name of a segment.

@@ -38,5 +38,6 @@
 //   - The log makes and syncs a new segment after each Open. So tidwall/wal is faster if a program
 //     opens a log for a single write.
 //
-// Never open the directory with tidwall/wal. It ignores these files, and begins an empty log.
+// tidwall/wal refuses the directory and its copies, and changes nothing. Its error names the file
+// 10000000000000000000.END, and is no ErrCorrupt.
 package wal

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/detach"
+	"github.com/tidemark/tidemark/internal/format/kind"
 	tidemark "github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -132,6 +133,11 @@ func importFrom(ctx context.Context, on files.FS, from, to string, opts ImportOp
 	}
 	if err != nil {
 		return Imported{}, err
+	}
+	if isNew(log) || kind.Of(log.Meta()) == kind.Tidwall { // before the copy, since the old program may start at any time
+		if err := o.guard(to); err != nil {
+			return Imported{}, cmp.Or(err, log.Close())
+		}
 	}
 	im := importer{source{on, opts.Format, list}, log, min(importBytes, o.Log.MaxRecordSize), opts.Progress}
 	found, err := im.run(ctx, from, to)

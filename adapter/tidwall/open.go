@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -21,8 +22,8 @@ const (
 // After a crash it cuts off the write that was interrupted. A nil opts means [DefaultOptions].
 //
 // The errors are [ErrEmptyLog], [ErrNotImported], [ErrForeign], one that names an invalid option,
-// and those of [tidemark.Open], such as [tidemark.ErrLocked]. If tidwall/wal has begun a second log
-// in the directory, the error names the files to move away.
+// and those of [tidemark.Open], such as [tidemark.ErrLocked]. If the directory also has a log of
+// tidwall/wal, the error names the files to move away.
 //
 // If durable data is damaged, the error is [tidemark.ErrCorrupt], and never [ErrCorrupt]. Programs
 // for tidwall/wal take that one for an interrupted write, and cut the newest file.
@@ -49,7 +50,11 @@ func Open(path string, opts *Options) (*Log, error) {
 		return nil, o.refusal(path, err)
 	}
 	l := &Log{log: log, opts: o}
-	if err := l.claim(path); err != nil {
+	err = l.claim(path)
+	if err == nil || err == ErrEmptyLog {
+		err = cmp.Or(o.guard(path), err)
+	}
+	if err != nil {
 		_ = log.Close() // err is the one to report
 		return nil, err
 	}

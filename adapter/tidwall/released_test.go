@@ -12,12 +12,14 @@ import (
 
 // Each sample has the entries 15 to 60, after a truncation at each end. Its writer has closed the
 // log, or got SIGKILL after a WriteBatch.
+var releasedLogs = map[string]string{
+	"2797597-closed": "301cfa5507231b9c226e20a6d45d051784d209ba97cb5310eb2959ae6997b5d9",
+	"2797597-killed": "360c0ceacdc29ec04359b72a381a49fbb349c348411f46abac74749acb9f46cd",
+}
+
 func TestReleasedLogsOpenWhole(t *testing.T) {
 	data := func(index uint64) string { return strings.Repeat(fmt.Sprintf("entry %d;", index), int(index%7*5)) }
-	for name, checksum := range map[string]string{
-		"2797597-closed": "301cfa5507231b9c226e20a6d45d051784d209ba97cb5310eb2959ae6997b5d9",
-		"2797597-killed": "360c0ceacdc29ec04359b72a381a49fbb349c348411f46abac74749acb9f46cd",
-	} {
+	for name, checksum := range releasedLogs {
 		t.Run(name, func(t *testing.T) {
 			dir := sample.Unpack(t, name, checksum)
 			for last := uint64(60); last <= 61; last++ { // the second round finds the write of the first

@@ -145,6 +145,9 @@ func TestPermissionsAreThoseOfTheOriginal(t *testing.T) {
 		for _, path := range append(pathsIn(dir), dir, filepath.Dir(dir)) {
 			set[must(os.Stat(path)).Mode()] = true
 		}
+		if guard, err := os.Stat(filepath.Join(dir, guardDir)); err == nil {
+			set[guard.Mode()] = true
+		}
 		return set
 	}
 	for _, p := range [][2]os.FileMode{{0, 0}, {0o755, 0o600}, {0o700, 0o644}, {0o777, 0o666}} {

@@ -12,8 +12,8 @@ import (
 	"github.com/tidemark/tidemark/wal/files"
 )
 
-// checkOneLog returns an error if dir has a log of Tidemark beside files of tidwall/wal. That package ignores
-// Tidemark's files, so a program that was rolled back begins a second log there.
+// checkOneLog returns an error if dir has a log of Tidemark beside files of tidwall/wal. That package begins a
+// second log in a directory without a guard, as releases up to 1a442383 have left it.
 //
 // The error is no [ErrNotImported]: a program may answer that one by renaming the directory.
 func checkOneLog(on files.FS, dir string) error {
@@ -39,7 +39,10 @@ func checkOneLog(on files.FS, dir string) error {
 		"If you need the other entries, run tidwall-import on the new directory", dir, size, strings.Join(names, " "))
 }
 
-func isOfTidemark(e fs.DirEntry) bool { return e.Name() == "FRONT" || filepath.Ext(e.Name()) == ".seg" }
+// frontName is a file that each log of Tidemark has.
+const frontName = "FRONT"
+
+func isOfTidemark(e fs.DirEntry) bool { return e.Name() == frontName || filepath.Ext(e.Name()) == ".seg" }
 
 // isUnused reports whether the log of Tidemark in dir has certainly never had an entry.
 func isUnused(dir string) bool {

@@ -12,11 +12,13 @@ import (
 )
 
 // rolledBack returns a directory in which this package, and then tidwall/wal, have written so many entries.
+// It has no guard, like those of old releases.
 func rolledBack(t *testing.T, ours, theirs uint64) string {
 	dir := t.TempDir()
 	l := must(Open(dir, &Options{NoSync: true}))
 	write(t, l, 1, ours)
 	require.NoError(t, l.Close())
+	unguard(t, dir)
 	old := must(original.Open(dir, originalOptions(Binary)))
 	write(t, old, 1, theirs)
 	require.NoError(t, old.Close())

@@ -105,9 +105,12 @@ func oldLog(t testing.TB, format LogFormat, first, last uint64) string {
 	return dir
 }
 
+// pathsIn returns the files in dir, without directories.
 func pathsIn(dir string) (paths []string) {
 	for _, e := range must(os.ReadDir(dir)) {
-		paths = append(paths, filepath.Join(dir, e.Name()))
+		if !e.IsDir() {
+			paths = append(paths, filepath.Join(dir, e.Name()))
+		}
 	}
 	return paths
 }

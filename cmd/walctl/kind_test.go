@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -58,6 +59,21 @@ func TestOnlyALogOfAnyBytesTakesChangesFromWalctl(t *testing.T) {
 			require.Contains(t, r.errors, "log has "+k.Name+": ")
 			require.Equal(t, before, read(t, fsys, dir+"/FRONT"))
 		}
+	}
+}
+
+func TestCopiesGetTheGuardOfTheirKind(t *testing.T) {
+	fsys := logOfKind(t, kind.Tidwall, nil)
+	require.NoError(t, kind.Tidwall.Guard(fsys, dir))
+	inStillTime(t, func(t *testing.T) {
+		for _, line := range []string{"backup log backup", "export log saved", "import saved imported", "repair log", "verify log", "verify backup"} {
+			r := walctl(fsys, "", strings.Fields(line)...)
+			require.Zero(t, r.exit, "%s: %s", line, r.errors)
+			require.NotContains(t, r.out+r.errors, "10000000000000000000", line)
+		}
+	})
+	for _, made := range []string{"backup", "imported"} {
+		require.Subset(t, must(fsys.List(made)), []string{"10000000000000000000", "10000000000000000000.END"}, made)
 	}
 }
 

@@ -96,6 +96,9 @@ func Restore(ctx context.Context, store Store, dir string, opts *RestoreOptions)
 	err := r.detached(ctx, dir, func(c *detach.Caller) error {
 		p, err := r.run(ctx, store, dir)
 		if err == nil {
+			err = kind.Of(r.meta).Guard(r.target.lock, r.target.dir)
+		}
+		if err == nil {
 			err = c.Do(func() error { // the commit point: a caller that has left gets no log
 				restored = &p
 				return nil

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -102,10 +103,10 @@ func mayRestore(fsys vfs.FS, dir string) error {
 	return err
 }
 
-// isRestored reports whether a restore makes a file with that name before FRONT.
+// isRestored reports whether a restore makes a file with that name, other than FRONT.
 func isRestored(name string) bool {
 	_, isSegment := segment.ParseName(strings.TrimSuffix(strings.TrimSuffix(name, segment.Ext), segment.TempExt) + segment.Ext)
-	return isSegment || name == segment.FrontName+segment.TempExt || name == noteName
+	return isSegment || name == segment.FrontName+segment.TempExt || name == noteName || kind.IsGuard(name)
 }
 
 // clear durably removes the files of a restore that has no FRONT.

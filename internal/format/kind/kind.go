@@ -43,6 +43,7 @@ type Kind struct {
 	outside    func(meta []byte) *Outside                       // see OutsideOf; may be nil
 	InnerMetas func(records iter.Seq[[]byte]) [][]byte          // finds the metas of the streams; may be nil
 	Sidecar    Sidecar                                          // a checkpoint has this file too
+	guard      guard                                            // see Guard; may be zero
 
 	// What a loss means.
 	OnDamage   Policy

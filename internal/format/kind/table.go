@@ -13,7 +13,7 @@ import (
 	"github.com/tidemark/tidemark/segment"
 )
 
-var table = []*Kind{Plain, Set, Journal, Machine, Queue, etcdraft, hashiraft, pebblewal, tidwall, otel}
+var table = []*Kind{Plain, Set, Journal, Machine, Queue, etcdraft, hashiraft, pebblewal, Tidwall, otel}
 
 // Plain is a log of a program that the table does not know.
 var Plain = &Kind{
@@ -235,12 +235,14 @@ var pebblewal = &Kind{
 		"To go on without the batches that Pebble has not flushed, move the log away, and call Attach with Options.LogIsLost",
 }
 
-var tidwall = &Kind{
+// Tidwall is the log of adapter/tidwall.
+var Tidwall = &Kind{
 	ID:     "tidwall",
 	Name:   "a log of adapter/tidwall",
 	prefix: "tidwall/",
 
 	check: checkImported,
+	guard: tidwallGuard,
 
 	Renumbers: true,
 	Consent:   "If no entry is left, the program needs Options.AllowEmpty.",

@@ -125,6 +125,9 @@ func Write(src Source, lock vfs.LockedDir, dir string) (last segment.LSN, err er
 		return 0, err
 	}
 	t.sweep(img)
+	if err := kind.Of(t.metas[segment.Name(img.front.End.ID)]).Guard(lock, dir); err != nil {
+		return 0, err
+	}
 	last = img.last()
 	src.Logger.Info("wal: checkpoint", "dir", dir, "last", last, "linked", t.linked, "copied", t.copied)
 	return last, nil

@@ -79,6 +79,9 @@ func Import(ctx context.Context, path string, dir logdir.Dir, o ImportOptions) (
 		err = i.mark(stage.log())
 	}
 	err = stage.finish(err)
+	if err == nil {
+		err = i.kind.Guard(dir.FS, dir.Path)
+	}
 	if err != nil {
 		return Imported{}, fmt.Errorf("%s: %w", path, err)
 	}

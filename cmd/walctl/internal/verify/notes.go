@@ -54,7 +54,7 @@ func (v *Result) noteOthers(n *Notes) error {
 	}
 	isKnown := func(name string) bool {
 		isSet := v.Set != nil || v.unchecked != nil
-		return restoremark.IsName(name) || raftfile.IsName(name) || isSet && raftfile.IsGroupName(name)
+		return restoremark.IsName(name) || kind.IsGuard(name) || raftfile.IsName(name) || isSet && raftfile.IsGroupName(name)
 	}
 	if strays := slices.DeleteFunc(slices.Clone(v.Plan.Report.Strays), isKnown); len(strays) > 0 {
 		n.addf("Not part of the log: %s", strings.Join(strays, " "))
