@@ -27,6 +27,8 @@
 //	                          cannot be locked
 //	HOLDS                     text for people: the holds that keep old records in the log;
 //	                          may be missing, old or incomplete, and means nothing to readers
+//	HOLD-archive-*            empty; its name says which segments the log keeps for its archive:
+//	                          see package internal/format/holdmark
 //	RESERVE                   no data: space that a machine or a queue holds for its next save;
 //	                          may be deleted when no writer runs
 //	LEDGER                    the newest acknowledgements of package wal/queue; without it,

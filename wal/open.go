@@ -169,6 +169,7 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	l.note(plan)
 	l.chain.Show(l.chain.NewSegments(plan.Chain), plan, meta)
 	l.chain.Durable.Store(plan.Next - 1) // Settle has synced everything
+	lasting := holdsfile.NewLasting(lock, dir, l.chain, plan.Report.Strays, o.AwaitArchive)
 	relaxed := o.Sync != SyncAlways
 	next := supply.New(supply.Config{Dir: lock, Path: dir, Log: front.Log, NextID: plan.NextID, First: o.firstSegment, Most: o.SegmentSize,
 		Always: !relaxed, Early: o.KeepReady, Space: o.space(), Logger: l.logger, Go: o.background})
@@ -191,15 +192,18 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	}
 	l.line = commit.New(commit.Config{Relaxed: relaxed, SyncAfter: syncAfter(o), Logger: l.logger, Path: dir, NoGather: o.gatherOff,
 		Events: commit.Events{NoSpace: l.hooks.noSpace, Failed: l.hooks.failed, Turn: l.stats.add}}, l.chain, l.tail)
-	l.holds = holdsfile.New(lock, dir, l.chain, l.line, o.background)
+	l.holds = holdsfile.New(lock, dir, l.chain, l.line, lasting, l.logger, o.background)
 	l.handle = owner.NewHandle(inner.New(inner.Parts{FS: l.fs, Dir: dir, Codec: l.codec, Chain: l.chain,
-		Line: l.line, Limits: l.limits, Holds: l.holds, Owned: admission.owns != 0}), nil)
+		Line: l.line, Limits: l.limits, Holds: l.holds, Lasting: lasting}), nil)
 	if err := l.cover(o.CoveredLSN); err != nil {
 		_, _ = l.line.Close(), l.tail.Close() // err is the cause
 		return nil, err
 	}
 	if o.KeepReady {
 		next.MakeNow()
+	}
+	if lasting.IsUnattended() {
+		l.holds.Truncated(l.chain.First.Load()) // reports the segments that earlier runs have kept
 	}
 	logRecovery(l.logger, plan)
 	l.hooks.recovered(l.report)
@@ -320,9 +324,6 @@ func newLog(dir string, o Options) *Log {
 	l.copying.forTool = owner.Granted(&o.grants)&owner.Tool != 0
 	l.chain.PassDamage = o.PassDamage
 	l.chain.Indexes.Most = cmp.Or(o.IndexMemory, l.chain.Indexes.Most)
-	if o.AwaitArchive {
-		l.chain.Holds.Await(inner.SourceName)
-	}
 	l.logger = slog.New(slog.DiscardHandler)
 	if o.Logger != nil {
 		l.logger = slog.New(laterHandler{o.Logger.Handler(), l.hooks}).With("wal", cmp.Or(o.Name, dir))
@@ -337,6 +338,7 @@ func newLog(dir string, o Options) *Log {
 func (l *Log) note(plan *recovery.Plan) {
 	l.report = plan.Report
 	l.report.Copy = isMarked(plan)
+	l.report.Strays = holdsfile.WithoutMarks(plan.Report.Strays)
 	for _, e := range plan.Report.Unreadable {
 		l.chain.Sectors.Note(e)
 	}

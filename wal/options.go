@@ -261,8 +261,8 @@ type Options struct {
 	// Hooks.Stuck and to Logger. The default is 5 s.
 	StuckAfter time.Duration
 
-	// AwaitArchive keeps the files of all segments from Open until archive.Start is called. By
-	// default a TruncateFront before Start may delete records that the archive lacks.
+	// AwaitArchive keeps the files of all segments from Open until archive.Start is called. It matters only
+	// before the first Start, since a log remembers its archive from then on.
 	AwaitArchive bool
 
 	// RefuseRestored makes Open return ErrRestored for a backup, a restored archive, an import, and a log in

@@ -34,6 +34,10 @@ type Stats struct {
 	// segments. Their sizes are known after a replay of all records, or one call of Log.LiveBytes.
 	LiveBytes int64
 
+	// HeldBytes is the size of the dropped segments that the log keeps because its archive lacks them. An upload
+	// frees them, and so does archive.End. It is 0 in a read-only log.
+	HeldBytes int64
+
 	// SyncAge is how long the oldest write or sync that runs now has run; 0: none runs. It covers
 	// all files in the log's directory, and the directory itself.
 	SyncAge time.Duration
@@ -88,6 +92,7 @@ func (l *Log) Stats() Stats {
 	s := l.stats.snapshot()
 	s.Segments = len(*l.chain.List())
 	s.LiveBytes = l.chain.LiveBytes()
+	s.HeldBytes = l.chain.HeldBytes()
 	s.Unreadable, s.ReadErr = l.chain.Sectors.Stats()
 	s.DroppedCalls = l.hooks.droppedCalls()
 	if l.disk != nil {

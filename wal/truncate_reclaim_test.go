@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/internal/chain"
 )
 
 // eachRun calls f with a log of 3 MB and a meta: as it was written, after Close and Open, and after a kill.
@@ -91,7 +92,8 @@ func TestReclaimKeepsHeldRecords(t *testing.T) {
 
 func TestReclaimKeepsWhatAnArchiveLacks(t *testing.T) {
 	eachRun(t, Options{}, func(t *testing.T, l *testLog) {
-		oldest, keep := l.Segments()[0].ID, l.chain.Holds.Add("archive", 0)
+		oldest, keep := l.Segments()[0].ID, chain.NewSegmentHold("archive")
+		l.chain.Holds.Add(keep)
 		l.truncateFront(31)
 		l.reclaim()
 		require.Equal(t, oldest, l.Segments()[0].ID)

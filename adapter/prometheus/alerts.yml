@@ -177,7 +177,7 @@ groups:
           summary: The archive of log {{ $labels.log }} on {{ $labels.instance }} has a new gap.
           description: >-
             The log has dropped records that the archive lacks. Make the program store a new snapshot in the archive, and
-            rehearse a restore. Then find the cause: an outage longer than MaxHeld allows, or a run without the Archiver.
+            rehearse a restore. Then find the cause: an outage longer than MaxHeld allows, or a run after archive.End.
           runbook_url: https://github.com/tidemark/tidemark/blob/main/docs/library/archive.md#when-it-fails
 
       # Set the seconds to the longest wait that is usual for your items.

@@ -14,12 +14,13 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/archiving"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/segment"
 )
 
 var archiveCommand = command{
-	name: "archive", args: "DIR STORE", min: 2, max: 2,
+	name: "archive", args: "DIR [STORE]", min: 1, max: 2,
 	short: "copy what is new in a log to a directory or to S3",
 	long: `
 Adds the durable records of the log in DIR to the archive in STORE. That is a directory,
@@ -37,14 +38,17 @@ segment makes a gap, even if it belongs to no record.
 archive uploads only the records that the log's files prove durable. Under SyncNone it
 lags until the program syncs or begins a segment. It stores no snapshots.
 
-An archive has one writer. archive takes over from another one if the log has all that
-the archive has. The other one then stops with an error. If it has another host or path
-and may still run, archive warns on stderr. archive never takes the place of the log's
-own program while that runs. It refuses an older copy of the log, unless "walctl restore"
-has just made it, or -new-timeline is given.
+An archive has one writer. A writer counts as running until it closes, or has been silent
+for 90 seconds. archive does not take the place of the log's own program while that runs.
+If archive has stood in during an outage, the program takes the archive back. If the writer
+has another directory, archive waits for those 90 seconds, and fails if the writer still runs.
+archive refuses an older copy of the log, unless "walctl restore" has just made it.
+-new-timeline overrides all of that, once.
 
-The program counts as running until it closes its archiver, or has been silent for 90
-seconds. If archive has stood in during an outage, the program takes the archive back.
+A log whose own program has archived it remembers that archive. It keeps the segments
+that the archive lacks, and its program accepts no other STORE. -end makes the log forget
+the archive, and takes no STORE. The program must not run. Its next truncation then frees
+those segments. An upload by this command never makes a log remember an archive.
 
 With -follow, the first upload must succeed. After that archive goes on while the store is
 down. After Ctrl-C or SIGTERM it uploads once more, for at most 10 seconds.
@@ -54,16 +58,17 @@ An archive also lacks the snapshot file of a single etcdraft node.`,
 	examples: []example{
 		{"walctl archive /var/lib/db/wal /backup/db", "uploads what is new, once"},
 		{"walctl archive -follow -keep 7d /var/lib/db/wal s3://backups/db", "uploads each second, and keeps the points of a week"},
+		{"walctl archive -end /var/lib/db/wal", "lets the log drop what its archive lacks, or begin another archive"},
 	},
 	keys:   keysForWhole,
-	prints: []any{archivedLine{}},
+	prints: []any{archivedLine{}, endedLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		o := archiving.UploadOptions{Progress: t.out.progress, Warn: t.out.warn}
 		flags.BoolVar(&o.Follow, "follow", false, "go on until Ctrl-C")
 		flags.DurationVar(&o.Archive.Interval, "every", time.Second, "with -follow: the `TIME` between two uploads")
 		flags.DurationVar(&o.Archive.Keep, "keep", 0, "delete the points that are older than this `TIME`; 0: none")
 		flags.BoolVar(&o.Archive.MustExist, "must-exist", false, "begin no new archive, for example on a disk that is not mounted")
-		flags.IntVar(&o.Archive.NewTimeline, "new-timeline", 0, "take over although the log lacks archived records, as timeline `N`")
+		flags.IntVar(&o.Archive.NewTimeline, "new-timeline", 0, "take over at once, even if the log lacks archived records, as timeline `N`")
 		flags.Func("perm", "in a directory: let new files have its permissions, up to the octal `MODE`; default 600", func(text string) error {
 			perm, err := strconv.ParseUint(text, 8, 9)
 			if err != nil {
@@ -72,10 +77,43 @@ An archive also lacks the snapshot file of a single etcdraft node.`,
 			o.Perm = fs.FileMode(perm)
 			return nil
 		})
-		return t.wholeOrLogOnly(flags, content.Log.RefuseArchivedPart, func(args []string) (int, error) {
+		upload := t.wholeOrLogOnly(flags, content.Log.RefuseArchivedPart, func(args []string) (int, error) {
 			return runArchive(t.ctx, t.out, t.log(args[0]), args[1], o)
 		})
+		end := flags.Bool("end", false, "make the log forget its archive")
+		return func(args []string) (int, error) {
+			switch {
+			case *end && len(args) == 1:
+				return exitSound, runEndArchive(t.out, t.dir(args[0]))
+			case *end:
+				return exitError, errors.New("archive: -end takes no STORE")
+			case len(args) == 1:
+				return exitError, errors.New("archive: want a STORE, or -end")
+			}
+			return upload(args)
+		}
 	},
+}
+
+func runEndArchive(out printer, dir logdir.Dir) error {
+	had, err := dir.EndArchive()
+	if err != nil {
+		return fmt.Errorf("archive: %w", err)
+	}
+	return out.put(endedLine{Dir: dir.Path, Ended: had})
+}
+
+type endedLine struct {
+	_     struct{} `doc:"with -end: the log"`
+	Dir   string   `json:"dir" doc:"its directory"`
+	Ended bool     `json:"ended" doc:"false: it remembered no archive"`
+}
+
+func (l endedLine) String() string {
+	if !l.Ended {
+		return fmt.Sprintf("the log in %s remembers no archive\n", l.Dir)
+	}
+	return fmt.Sprintf("the log in %s has forgotten its archive; its next truncation frees the segments that it has kept\n", l.Dir)
 }
 
 func runArchive(ctx context.Context, out printer, log content.Log, where string, o archiving.UploadOptions) (int, error) {

@@ -3,7 +3,8 @@ package main
 import (
 	"bytes"
 	"context"
-	"regexp"
+	"errors"
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/archive"
 )
-
-var writerName = regexp.MustCompile(`writer: [^:]*:(\S+), process \d+`)
 
 func TestArchiveHistoryAndRestore(t *testing.T) {
 	store := t.TempDir()
@@ -64,13 +65,54 @@ func TestArchiveFollowsUntilItIsInterruptedAndReportsAGap(t *testing.T) {
 	})
 }
 
-func TestArchiveWarnsOfATakeoverAndRestoreAsksForTheTimeline(t *testing.T) {
+func TestArchiveOfACopyWaitsForARunningProgram(t *testing.T) {
 	store := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		fsys := memfs.NewMem()
-		text := withStore(fsys, store, "append log", "archive log STORE", "backup log copy", "append copy", "archive copy STORE")
-		require.Regexp(t, `walctl: archive: this log takes over .*; writer: HOST:log; its last piece: 1\n`, text)
+		l := open(t, fsys)
+		appendAll(t, l, "one")
+		a := must(archive.Start(l, archive.Dir(store), &archive.Options{Logger: slog.New(slog.DiscardHandler)}))
+		require.NoError(t, a.Sync(t.Context()))
+		text := withStore(fsys, store, "restore STORE copy", "append copy", "archive copy STORE")
+		require.Regexp(t, `another writer is at work.*run walctl archive -new-timeline 2\nexit 1`, text)
+		require.NoError(t, errors.Join(a.Close(t.Context()), l.Close()))
+	})
+}
 
+func TestCommandsKeepWhatTheArchiveLacksUntilItsEnd(t *testing.T) {
+	store := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		fsys := memfs.NewMem()
+		l := open(t, fsys)
+		appendAll(t, l, "one")
+		a := must(archive.Start(l, archive.Dir(store), &archive.Options{Logger: slog.New(slog.DiscardHandler)}))
+		require.NoError(t, a.Close(t.Context()))
+		run := func(lines ...string) string { return withStore(fsys, store, lines...) }
+		require.Contains(t, run("archive -end log"), "stop its program first\nexit 1")
+		require.NoError(t, l.Close())
+
+		run("append log", "append log", "truncate -before 5 log")
+		require.Regexp(t, `remembers an archive, and keeps [1-9].*\n.*walctl archive -end`, run("holds log"))
+		require.Contains(t, run("ls log"), "remembers an archive")
+		require.NotContains(t, run("verify log", "backup log copy", "export log dump", "import dump new"), "HOLD")
+		require.NotContains(t, run("ls copy", "ls new"), "remembers")
+		require.NotContains(t, run("archive log STORE"), "gap")
+
+		require.Contains(t, run("archive -end log"), "has forgotten")
+		require.Contains(t, run("archive -end log"), "remembers no archive")
+		run("truncate -before 6 log")
+		require.NotContains(t, must(fsys.List("log")), segment.Name(1))
+		for _, line := range []string{"archive log", "archive -end log STORE", "archive -end nothing"} {
+			require.Contains(t, run(line), "exit 1")
+		}
+	})
+}
+
+func TestArchiveRefusesAnOlderLogAndRestoreAsksForTheTimeline(t *testing.T) {
+	store := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		fsys := memfs.NewMem()
+		withStore(fsys, store, "append log", "archive log STORE", "backup log copy", "append copy", "archive copy STORE")
 		require.Contains(t, withStore(fsys, store, "append log", "archive log STORE"), "-new-timeline 2\nexit 1")
 		require.Contains(t, withStore(fsys, store, "archive -new-timeline 2 log STORE"), "up to LSN 4, timeline 2")
 		require.Contains(t, withStore(fsys, store, "restore -first 5 -first-timeline 1 STORE new"), "is not that of timeline 2")

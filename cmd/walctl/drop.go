@@ -38,8 +38,8 @@ program must not run.
 
 With -consumer, drop deletes that consumer of the queue in DIR instead. The items that
 no other consumer needs are gone for good. For the last consumer, these are all items.
-drop asks no question, so look at "walctl consumers" first. If the queue's archive
-lags, also run "walctl archive" first, or the archive gets a gap.`,
+drop asks no question, so look at "walctl consumers" first. If only "walctl archive"
+archives the queue, run that first, or the archive gets a gap.`,
 	examples: []example{
 		{"walctl drop /var/lib/db/east", "lets the journal in /var/lib/db go on without the deleted log east"},
 		{"walctl drop -consumer audit /var/lib/app/outbox", "frees the items that only the consumer audit needs"},

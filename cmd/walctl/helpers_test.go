@@ -163,8 +163,7 @@ func withStore(fsys vfs.FS, store string, lines ...string) string {
 		r := walctl(fsys, typed, args...)
 		fmt.Fprintf(&text, "$ walctl %s\n%s%sexit %d\n\n", line, r.out, r.errors, r.exit)
 	}
-	shown := writerName.ReplaceAllString(text.String(), "writer: HOST:$1")
-	return strings.NewReplacer(strings.ReplaceAll(store, `\`, `\\`), "STORE", store, "STORE", filepath.ToSlash(store), "STORE").Replace(shown)
+	return strings.NewReplacer(strings.ReplaceAll(store, `\`, `\\`), "STORE", store, "STORE", filepath.ToSlash(store), "STORE").Replace(text.String())
 }
 
 // printed returns what print writes as text, and then as JSON.

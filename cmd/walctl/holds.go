@@ -22,9 +22,11 @@ are, the oldest first, and how much space they keep.
 
 The program says so itself, in the file HOLDS. It writes that file when a truncation
 finds a hold in its way, at most every 10 seconds. So a hold may have moved since. The
-file goes when no hold keeps anything back, and when the program closes the log.`,
+file goes when no hold keeps anything back, and when the program closes the log.
+
+Only the hold of an archive outlasts the program. holds shows it for a closed log too.`,
 	examples: []example{{"walctl holds /var/lib/db/wal", "shows why old segments are still there"}},
-	prints:   []any{keptLine{}, holdLine{}},
+	prints:   []any{keptLine{}, holdLine{}, archiveHoldLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		return func(args []string) (int, error) { return exitSound, runHolds(t.out, t.dir(args[0])) }
 	},
@@ -59,11 +61,48 @@ func (l holdLine) String() string {
 		l.Hold, l.First, time.Since(l.Since).Round(time.Second), l.Since.UTC().Format(time.RFC3339))
 }
 
+type archiveHoldLine struct {
+	_     struct{} `doc:"if the log remembers an archive"`
+	Bytes int64    `json:"archive_held" doc:"bytes of the dropped segments that it keeps for the archive"`
+	Most  int64    `json:"archive_max_held,omitempty" doc:"the limit for those"`
+}
+
+func (l archiveHoldLine) String() string {
+	s := fmt.Sprintf("the log remembers an archive, and keeps %s of dropped segments for it", words.Bytes(l.Bytes))
+	if l.Most > 0 {
+		s += fmt.Sprintf(", of at most %s", words.Bytes(l.Most))
+	}
+	if l.Bytes > 0 {
+		s += "\nLet its archiver upload them. To give up the archive, run \"walctl archive -end DIR\"."
+	}
+	return s + "\n"
+}
+
+// printArchiveHold prints nothing for a log without an archive.
+func printArchiveHold(out printer, h *logdir.ArchiveHold) error {
+	if h == nil {
+		return nil
+	}
+	return out.put(archiveHoldLine{Bytes: h.Bytes, Most: h.Most})
+}
+
 func runHolds(out printer, dir logdir.Dir) error {
 	h, kept, err := census.Holds(dir)
 	if err != nil {
 		return err
 	}
+	a, err := dir.ArchiveHold()
+	if err != nil {
+		return err
+	}
+	if h != nil || a == nil || a.Bytes == 0 {
+		err = printHolds(out, h, kept)
+	}
+	return errors.Join(err, printArchiveHold(out, a))
+}
+
+// printHolds prints the file HOLDS, which may be nil.
+func printHolds(out printer, h *segment.Holds, kept int64) error {
 	if h == nil {
 		return out.put(keptLine{})
 	}
@@ -71,7 +110,7 @@ func runHolds(out printer, dir logdir.Dir) error {
 	if len(h.List) > 0 {
 		line.First = h.List[0].LSN
 	}
-	err = out.put(line)
+	err := out.put(line)
 	for _, hold := range h.List {
 		err = errors.Join(err, out.put(holdLine{Hold: hold.Name, First: hold.LSN, Since: hold.Since}))
 	}

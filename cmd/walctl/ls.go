@@ -48,7 +48,7 @@ writes nothing. The exit code is 0 unless DIR cannot be read or has no log.`,
 		{"walctl ls -json DIR | jq -r 'select(.stream and .records == 0).stream'", "prints the empty streams of a set"},
 	},
 	keys:   keysForStreams,
-	prints: []any{logLine{}, segmentLine{}, setLine{}, streamLine{}, isQueueLine{}},
+	prints: []any{logLine{}, segmentLine{}, archiveHoldLine{}, setLine{}, streamLine{}, isQueueLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		var stream string
 		streamFlag(flags, &stream, "list only the stream with this `NAME`")
@@ -86,6 +86,13 @@ func runLs(ctx context.Context, out printer, log content.Log, streams int) error
 		return err
 	}
 	if err := putTable(out, "segment\trecords\tused\tsize\tstate\tcreated", lines); err != nil {
+		return err
+	}
+	hold, err := log.ArchiveHold()
+	if err == nil {
+		err = printArchiveHold(out, hold)
+	}
+	if err != nil {
 		return err
 	}
 	if s.PlanErr == nil && log.IsSet(ctx, s.Plan) {

@@ -38,7 +38,8 @@ needs neither flag.
 
 A state machine with a store needs a copy of that store. Pass the LSN after its last one
 in -first, and the timeline in which it was copied in -first-timeline. restore refuses
-a point of another history. Without -first-timeline, it refuses if it cannot tell.
+a point of another history. Without -first-timeline, it refuses if it cannot tell. For
+a machine on a stream, pass only -first-timeline, and choose a point in that timeline.
 
 If you pass keys, they must read the whole log. A set, a state machine or a queue must
 have all its live records. -accept-loss restores what is there all the same.
@@ -73,7 +74,7 @@ A raft node must not be restored. It has to join its group again as a new node.`
 		flags.Uint64Var((*uint64)(&o.Archive.LSN), "lsn", 0, "end the log with this `LSN`")
 		flags.Uint64Var((*uint64)(&o.Archive.First), "first",
 			0, "begin the log with this `LSN` at the latest, even if it had been dropped")
-		flags.IntVar(&o.Archive.FirstTimeline, "first-timeline", 0, "with -first: the program's state was copied in timeline `N`")
+		flags.IntVar(&o.Archive.FirstTimeline, "first-timeline", 0, "the program's state was copied in timeline `N`")
 		flags.StringVar(&o.Snapshot, "snapshot", "", "write the program's snapshot to the new `FILE`")
 		flags.BoolVar(&o.LogOnly, "log-only", false, "leave out the program's snapshot")
 		flags.BoolVar(&o.Archive.AcceptLoss, "accept-loss", false, "go on although keys or live records are missing")
@@ -105,8 +106,6 @@ func runRestore(ctx context.Context, out printer, where string, log content.Log,
 		return errors.New("restore: -snapshot must be a path on this machine")
 	case o.Archive.Piece != 0 && !o.Archive.Time.IsZero():
 		return errors.New("restore: -time and -piece exclude each other")
-	case o.Archive.FirstTimeline != 0 && o.Archive.First == 0:
-		return errors.New("restore: -first-timeline needs -first")
 	case !o.Rehearse && o.InTemp:
 		return errors.New("restore: want a DIR, or -rehearse")
 	}

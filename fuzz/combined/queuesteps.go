@@ -213,6 +213,7 @@ func (h *history) fillQueue() {
 // passDamage damages an item in any segment. The consumers must get all others, also after a restart.
 func (h *history) passDamage() {
 	h.abortArchiver() // an archive would end at the damage
+	h.must(archive.End(h.program.Logs()[0]))
 	h.archive = nil
 	h.workWell()
 	h.appendToAll()

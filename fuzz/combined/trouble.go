@@ -145,6 +145,7 @@ func (h *history) fillDisk() {
 		h.synced()
 	} else {
 		h.abortArchiver()
+		h.must(archive.End(h.program.Logs()[0]))
 		h.archive = nil
 	}
 	if h.program.Set() == nil { // a log drops segments only in a truncation

@@ -41,14 +41,14 @@ var diagram = []row{
 	{"cmd/walctl/internal/census", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/picture cmd/walctl/internal/progress internal/format/raftfile cmd/walctl/internal/words " +
 		"internal/format/codec internal/vfs recovery segment wal/streams"},
-	{"cmd/walctl/internal/transfer", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
+	{"cmd/walctl/internal/transfer", "internal/format/holdmark cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/progress cmd/walctl/internal/repair cmd/walctl/internal/stream cmd/walctl/internal/words " +
 		"internal/format/restoremark internal/format/codec internal/format/kind internal/format/raftfile internal/format/streamop internal/owner internal/vfs recovery segment wal " +
 		"wal/streams"},
 	{"cmd/walctl/internal/repair", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/verify cmd/walctl/internal/words internal/format/restoremark internal/format/kind internal/format/machinefmt " +
 		"cmd/walctl/internal/draft internal/owner internal/vfs recovery segment wal wal/streams"},
-	{"cmd/walctl/internal/verify", "cmd/walctl/internal/content cmd/walctl/internal/logdir cmd/walctl/internal/progress " +
+	{"cmd/walctl/internal/verify", "internal/format/holdmark cmd/walctl/internal/content cmd/walctl/internal/logdir cmd/walctl/internal/progress " +
 		"cmd/walctl/internal/words internal/format/restoremark internal/human internal/format/kind internal/format/machinefmt internal/format/raftfile " +
 		"cmd/walctl/internal/draft internal/owner internal/format/queuefmt internal/vfs recovery segment wal wal/streams"},
 	{"cmd/walctl/internal/draft", "internal/format/raftfile internal/vfs recovery segment"},
@@ -58,7 +58,7 @@ var diagram = []row{
 	{"cmd/walctl/internal/keyring", "cmd/walctl/internal/decompress cmd/walctl/internal/logdir internal/format/codec recovery segment " +
 		"wal"},
 	{"cmd/walctl/internal/progress", "cmd/walctl/internal/logdir cmd/walctl/internal/words internal/vfs"},
-	{"cmd/walctl/internal/logdir", "internal/format/archivefile internal/format/restoremark internal/vfs recovery segment wal"},
+	{"cmd/walctl/internal/logdir", "internal/format/holdmark internal/format/archivefile internal/format/restoremark internal/vfs recovery segment wal"},
 	{"cmd/walctl/internal/outfile", "internal/vfs"},
 	{"cmd/walctl/internal/words", "recovery segment"},
 	{"cmd/walctl/internal/logtest", "internal/vfs internal/vfs/memfs segment wal"}, // for tests
@@ -92,7 +92,7 @@ var diagram = []row{
 	{"internal/testkit/sampledisk", "wal/waltest internal/testkit/scale"}, // for tests
 	{"internal/testkit/thindisk", "internal/testkit/need"},                // for tests
 	{"internal/testkit/storetest", "wal/archive"},                         // for tests
-	{"wal/archive", "internal/detach wal wal/internal/chansync wal/internal/inner wal/streams internal/format/archivefile " +
+	{"wal/archive", "internal/detach internal/format/holdmark wal wal/internal/chansync wal/internal/inner wal/streams internal/format/archivefile " +
 		"internal/format/codec internal/format/kind internal/format/machinefmt internal/format/restoremark " +
 		"internal/format/streamop recovery segment internal/vfs"},
 	{"wal/queue", "internal/format/restoremark internal/detach wal wal/internal/chansync wal/internal/inner wal/internal/reserve internal/format/queuefmt segment " +
@@ -111,17 +111,17 @@ var diagram = []row{
 		"wal/internal/intake wal/internal/redo wal/internal/supply wal/internal/tail wal/internal/viewer " +
 		"internal/format/codec internal/format/kind internal/format/restoremark recovery segment internal/owner " +
 		"internal/vfs internal/vfs/memfs"},
-	{"wal/internal/inner", "wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/intake wal/internal/viewer " +
+	{"wal/internal/inner", "internal/format/holdmark wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/intake wal/internal/viewer " +
 		"internal/format/codec recovery segment internal/owner internal/vfs"},
 	{"wal/internal/intake", "wal/internal/commit internal/format/codec segment"},
-	{"wal/internal/holdsfile", "wal/internal/chain wal/internal/commit segment internal/vfs"},
+	{"wal/internal/holdsfile", "internal/format/holdmark wal/internal/chain wal/internal/commit segment internal/vfs"},
 	{"wal/internal/redo", "wal/internal/chain internal/format/codec recovery segment internal/vfs internal/format/kind"},
 	{"wal/internal/backup", "internal/format/codec segment internal/vfs internal/format/kind"},
 	{"wal/internal/commit", "internal/detach wal/internal/tail wal/internal/supply wal/internal/chain internal/format/codec segment internal/spin"},
 	{"wal/internal/tail", "wal/internal/supply wal/internal/chain internal/format/codec recovery segment internal/vfs"},
 	{"wal/internal/supply", "segment internal/vfs"},
 	{"wal/internal/viewer", "wal/internal/chain internal/format/codec recovery segment internal/vfs"},
-	{"wal/internal/chain", "wal/internal/chansync internal/format/codec recovery segment internal/vfs"},
+	{"wal/internal/chain", "internal/format/holdmark wal/internal/chansync internal/format/codec recovery segment internal/vfs"},
 	{"wal/internal/chansync", ""},
 	{"internal/testkit/codectest", "internal/format/codec segment"}, // for tests
 	{"internal/format/restoremark", "segment internal/vfs"},
@@ -137,6 +137,7 @@ var diagram = []row{
 	{"segment", "index segment/internal/readahead segment/internal/unhash internal/vfs"},
 	{"segment/internal/readahead", "internal/spin"},
 	{"index", ""},
+	{"internal/format/holdmark", "internal/vfs"},
 	{"internal/format/archivefile", ""},
 	{"internal/testkit/rounds", ""},
 	{"internal/spin", ""},

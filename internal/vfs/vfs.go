@@ -248,7 +248,7 @@ type Info struct {
 }
 
 // FileID is different for each file of a file system, also for those that were removed. It is zero
-// if the file system has no lasting numbers, as vfat.
+// if the file system has no lasting numbers, as vfat. The first number is that of the device, which a reboot may change.
 type FileID [3]uint64
 
 // IsNotOpen reports whether a [Pool] could not open the file again for a call that returned err.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -27,7 +26,8 @@ type Options struct {
 
 	// MaxHeld is the most bytes of dropped segments that the log keeps until they are uploaded. With 0 it
 	// keeps all of them, until the disk is full. A TruncateFront that would keep more deletes the oldest ones.
-	// If the archive lacks one of them, it gets a gap. A read-only log keeps none.
+	// If the archive lacks one of them, it gets a gap. The log remembers the limit, also for runs without an
+	// Archiver. A read-only log keeps none.
 	MaxHeld int64
 
 	// Keep is how long a point can be restored. With 0 the archive keeps all points. Otherwise
@@ -43,12 +43,12 @@ type Options struct {
 	AwaitSnapshot bool
 
 	// MustExist lets no new archive begin. Uploads fail while the store has none, as when its disk is not
-	// mounted. The error is then [io/fs.ErrNotExist].
+	// mounted. The error is then [io/fs.ErrNotExist]. A log that remembers its archive needs no such option.
 	MustExist bool
 
-	// NewTimeline lets this log take over the archive although it does not continue it. It is the number
-	// of the timeline to begin, as [ErrDiverged] names it. Once that exists, the option has no effect. A log
-	// that [Restore] has made needs it only if the archive was written since.
+	// NewTimeline lets this log take over the archive at once, although it does not continue it, or another
+	// writer may still run. It is the number of the timeline to begin, as the error names it. Once that exists,
+	// the option has no effect.
 	NewTimeline int
 
 	// Logger gets a line when uploads begin to fail and when they work again, for a gap, for a new
@@ -80,19 +80,22 @@ type Archiver struct {
 	progress  progress
 }
 
-// Start begins to copy log to the archive in store, in the background. Call it before the first
-// TruncateFront, or open the log with wal.Options.AwaitArchive. The log may be read-only, while
-// another process writes it. For a set of streams, pass the result of Set.Log. Appends never wait for
-// the archive. If the store is empty, a new archive begins, unless Options.MustExist is set.
+// Start begins to copy log to the archive in store, in the background. Appends never wait for the archive.
+// For a set of streams, pass the result of Set.Log. If the store is empty, a new archive begins.
+//
+// From now on the log remembers its archive, until [End]. It keeps the segments that the archive lacks, also
+// after Close and in later runs, and it accepts no other store. If the log may be truncated before the very
+// first Start, open it with wal.Options.AwaitArchive.
+//
+// The log may also be read-only, while another process writes it. It then keeps and remembers nothing.
 //
 // Start does not use the store, so a program starts while its bucket is down. The only error is an
 // invalid option. To learn at once whether the archive works, call [Archiver.Sync].
 func Start(log *wal.Log, store Store, opts *Options) (*Archiver, error) {
-	host, _ := os.Hostname() // without one, the directory alone names the writer
-	return start(log, store, opts, host, pieceSize)
+	return start(log, store, opts, thisHost(), pieceSize)
 }
 
-func start(log *wal.Log, store Store, opts *Options, host string, pieceSize int64) (*Archiver, error) {
+func start(log *wal.Log, store Store, opts *Options, on host, pieceSize int64) (*Archiver, error) {
 	o := *cmp.Or(opts, &Options{})
 	switch {
 	case log == nil || store == nil:
@@ -105,17 +108,17 @@ func start(log *wal.Log, store Store, opts *Options, host string, pieceSize int6
 	o.Interval, o.Logger = cmp.Or(o.Interval, time.Second), cmp.Or(o.Logger, slog.Default()).With("wal", a.log.Dir)
 	a.opts = o
 	a.store = store
-	a.writer.store, a.writer.place = timed{Store: store}, fmt.Sprintf("%.64s:%.200s, process ", host, a.log.Dir)
+	a.writer.store, a.writer.place = timed{Store: store}, fmt.Sprintf("%.64s:%.200s, process ", on.name, a.log.Dir)
+	a.writer.host = on
 	a.writer.inside, a.progress.current = !a.log.IsReadOnly(), time.Now()
 	a.writer.mustExist = o.MustExist
 	a.writer.awaitsSnapshot = o.AwaitSnapshot
 	a.retention = retention{pruning: chansync.NewMutex(), named: map[string]bool{}}
 	a.running, a.stop = context.WithCancelCause(context.Background())
+	a.storeMark()
 	a.loops.Go(a.uploadLoop)
 	a.loops.Go(a.auditLoop)
-	if o.Interval > longestPause {
-		a.loops.Go(a.claimLoop)
-	}
+	a.loops.Go(a.claimLoop)
 	if o.Keep > 0 {
 		a.loops.Go(a.pruneLoop)
 	}
@@ -128,9 +131,13 @@ const longestPause = 15 * time.Second
 func (a *Archiver) uploadLoop() {
 	for pause := a.opts.Interval; ; {
 		began, kick := time.Now(), a.kick
-		if a.upload(a.running, false, nil) == nil {
+		var lapse *lapseError
+		switch err := a.upload(a.running, false, nil); {
+		case err == nil:
 			pause = a.opts.Interval
-		} else {
+		case errors.As(err, &lapse):
+			began, kick, pause = time.Now(), nil, min(lapse.left, longestPause)
+		default:
 			began, kick, pause = time.Now(), nil, max(a.opts.Interval, min(2*pause, longestPause))
 		}
 		select {
@@ -226,6 +233,9 @@ func (a *Archiver) whileRunning(ctx context.Context) (context.Context, context.C
 // Sync uploads now, and returns once the archive has all earlier appends and truncations that have
 // succeeded. Of a read-only log it has those that the log's files prove durable.
 //
+// If a writer in another place has the archive, Sync waits up to 90 seconds for its claim to lapse. It returns
+// an error as soon as that writer shows that it runs.
+//
 // After an error of the store, [wal.ErrCorrupt] or [wal.ErrUnreadable], the Archiver tries again in the
 // background. It has stopped after [ErrFenced], [ErrDiverged], [wal.ErrVersion], [wal.ErrClosed], and
 // [errors.ErrUnsupported], which says that the store cannot be safe. A gap is no error here: see
@@ -238,7 +248,7 @@ func (a *Archiver) Sync(ctx context.Context) error {
 func (a *Archiver) sync(ctx context.Context) error {
 	var tip piece
 	look := func(context.Context) error { tip = a.writer.tip; return nil }
-	err := a.upload(ctx, true, look)
+	err := a.flush(ctx, look)
 	if err == nil && tip.Pending.First != 0 && sleep(ctx, proofTime) == nil {
 		err = a.upload(ctx, true, look)
 	}
@@ -254,20 +264,15 @@ func (a *Archiver) sync(ctx context.Context) error {
 // proofTime is a little longer than a log takes to prove its newest records durable, except under SyncNone.
 const proofTime = 250 * time.Millisecond
 
-// ownerGrace is the time that a program has to close the owner of a log, after the Archiver.
-const ownerGrace = time.Minute
-
 // Close calls [Archiver.Sync], stops the Archiver, and returns the error of Sync. Call it before you
 // close the log. Later calls return [wal.ErrClosed], or the error that had stopped the Archiver.
 //
-// Until Close, the log keeps what the archive lacks, also if the Archiver has stopped. A set of streams, a machine
-// and a queue truncate their logs by themselves. So these keep it for another minute, unless their disk is full, or
-// you call Reclaim or Rewrite of the set. Close them within that time.
+// The log still keeps what the archive lacks, for the next Archiver. Only [End] ends that.
 func (a *Archiver) Close(ctx context.Context) error {
 	a.writer.closing.Store(true)
 	err := a.Sync(ctx)
 	a.stop(wal.ErrClosed)
 	a.awaitEnd(ctx)
-	a.log.Close(ownerGrace)
+	a.log.Close()
 	return err
 }

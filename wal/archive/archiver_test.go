@@ -74,7 +74,7 @@ func TestWaitIsNotFooledByARecordThatHadTheSameLSN(t *testing.T) {
 	})
 }
 
-func TestCloseUploadsTheRestAndEndsWaitsAndTheHold(t *testing.T) {
+func TestCloseUploadsTheRestAndEndsWaits(t *testing.T) {
 	scenario(t, func(t *testing.T, m *machine) {
 		_, err := m.AppendAsync([]byte("a1"))
 		m.ok(err)
@@ -84,9 +84,6 @@ func TestCloseUploadsTheRestAndEndsWaitsAndTheHold(t *testing.T) {
 		require.ErrorIs(t, <-waited, wal.ErrClosed)
 		require.ErrorIs(t, m.archiver.Close(t.Context()), wal.ErrClosed)
 		require.Equal(t, "a1-a1", m.restores(RestoreOptions{}))
-		m.write(200)
-		m.ok(m.TruncateFront(201))
-		require.Len(t, m.Segments(), 1)
 	})
 }
 
@@ -105,13 +102,12 @@ func TestCloseReturnsWhenItsContextEnds(t *testing.T) {
 
 func TestAwaitArchiveHoldsFromOpen(t *testing.T) {
 	scenario(t, func(t *testing.T, m *machine) {
-		m.save(2)
-		m.link.down()
-		m.write(200)
+		m.stop()
+		m.ok(End(m.Log))
+		m.write(202)
 		m.kill()
 		m.open()
 		m.ok(m.TruncateFront(200))
-		m.link.up()
 		m.start()
 		require.Equal(t, "a1-a202", m.restores(RestoreOptions{First: 1}))
 		require.Greater(t, m.Segments()[0].First, wal.LSN(150))
@@ -209,7 +205,7 @@ func TestOlderCopyCannotExplainItsLackByATruncation(t *testing.T) {
 			b.start()
 			pass(scale.Pick(t, 10*time.Minute, time.Hour, time.Hour, time.Hour))
 			require.Error(t, b.upload(), name)
-			require.Equal(t, name == "back", b.archiver.Status().Stopped, "the others wait for the writer's end")
+			require.True(t, name != "back" || b.archiver.Status().Stopped, "its bytes show that it is older")
 			a.save(1)
 		})
 	}
@@ -242,12 +238,12 @@ func TestFollowerMovesTheFirstLSNOnlyWithTheRecordsThatAllowIt(t *testing.T) {
 		m.save(5)
 		m.write(1) // an engine's note that it no longer needs 1 to 3
 		m.ok(m.TruncateFront(4))
-		m.ok(m.archiver.Sync(t.Context()))
+		m.ok(m.archiver.upload(t.Context(), true, nil)) // Sync would wait for the proof
 		require.Equal(t, "a1-a5", m.restores(RestoreOptions{}))
 		m.ok(m.Sync())
 		m.write(1)
 		m.ok(m.TruncateFront(5))
-		m.ok(m.archiver.Sync(t.Context()))
+		m.ok(m.archiver.upload(t.Context(), true, nil))
 		require.Equal(t, "a4-a6", m.restores(RestoreOptions{}))
 	}, beside, func(m *machine) { m.logOpts.Sync = wal.SyncNone })
 }
@@ -255,6 +251,7 @@ func TestFollowerMovesTheFirstLSNOnlyWithTheRecordsThatAllowIt(t *testing.T) {
 func TestFirstUploadOfAnOldLogIsAPointOnlyOnceItIsWhole(t *testing.T) {
 	scenario(t, func(t *testing.T, m *machine) {
 		m.stop()
+		m.ok(End(m.Log))
 		m.write(300)
 		m.ok(m.TruncateFront(200))
 		puts := 0
@@ -360,7 +357,9 @@ func (s careless) Put(ctx context.Context, name string, data []byte, replaces st
 func TestStoreThatIgnoresAConditionIsRefused(t *testing.T) {
 	for _, creates := range []bool{true, false} {
 		scenario(t, func(t *testing.T, m *machine) {
-			a, err := Start(m.Log, careless{newBucket(), func(v string) bool { return (v == "") == creates }}, &Options{Logger: m.archiver.opts.Logger})
+			m.stop()
+			m.ok(End(m.Log))
+			a, err := Start(m.Log, careless{newBucket(), func(v string) bool { return (v == "") == creates }}, &Options{Logger: slog.New(slog.DiscardHandler)})
 			m.ok(err)
 			require.ErrorIs(t, a.Close(t.Context()), errors.ErrUnsupported)
 		})
@@ -482,6 +481,7 @@ func TestWriterThatNeedsAPieceDeletedByItsSuccessorIsFenced(t *testing.T) {
 		b, _, err := a.restore("b", RestoreOptions{})
 		a.ok(err)
 		b.opts.Keep = time.Second
+		b.opts.NewTimeline = 2
 		b.start()
 		b.save(200)
 		b.snapshot()

@@ -54,7 +54,7 @@ func TestMaxHeldKeepsTheNewestSegmentsAfterARestartInAnOutage(t *testing.T) {
 
 // reader returns an archiver of a read-only log beside m, which reaches the bucket.
 func (m *machine) reader() *machine {
-	r := &machine{t: m.t, disk: m.disk, link: &link{bucket: m.link.bucket}, host: "sidecar", beside: true}
+	r := &machine{t: m.t, disk: m.disk, link: &link{bucket: m.link.bucket}, host: host{name: "sidecar", boot: "a"}, beside: true}
 	r.start()
 	m.t.Cleanup(r.stop)
 	return r

@@ -10,13 +10,17 @@
 //
 // # One writer
 //
-// A log that has all that the archive has takes over at once. The earlier writer stops with [ErrFenced] at
-// its next upload, or within a minute. If that writer has another host or path and may still run, the new one
-// logs a warning. A log that lacks archived records gets [ErrDiverged], and does not disturb the writer.
+// A writer renews its claim in HEAD each minute. A log in another directory waits until that writer has closed, or has
+// been silent for 90 seconds. Then it takes over if it has all that the archive has, and the earlier writer stops with
+// [ErrFenced]. HEAD knows a directory by the id of its file LOCK, so a host name and a path that are equal prove nothing.
 //
-// The exception is a log whose own truncation, Reset or gap explains why it lacks them. The archive cannot
-// tell whether such a log is an older copy. If it is on another host or path, it waits until the writer has
-// closed, or has been silent for 90 seconds. Then it takes over.
+// A log that lacks archived records gets [ErrDiverged], and does not disturb the writer. The exception is a log whose
+// own truncation, Reset or gap explains why it lacks them. It must be the directory that has written HEAD, or a later copy.
+//
+// # The hold
+//
+// [Start] marks the directory of a writable log, and the mark gets the id of the archive before the first piece is put.
+// Until [End], each wal.Open keeps the segments that the archive lacks, and an Archiver accepts no other archive.
 //
 // # Checks of the store
 //

@@ -8,8 +8,8 @@ var (
 	// ErrFenced: another writer has taken over the archive. The Archiver has stopped.
 	ErrFenced = errors.New("archive: another writer has taken over")
 
-	// ErrDiverged: the archive is of another log, or has records that this log lacks. The Archiver has
-	// stopped, and has changed nothing. See Options.NewTimeline.
+	// ErrDiverged: the archive is of another log, has records that this log lacks, or is not the one that the log
+	// remembers. The Archiver has stopped, and has changed nothing. See Options.NewTimeline and [End].
 	ErrDiverged = errors.New("archive: the log does not continue the archive")
 
 	// ErrGap: the log has dropped records before the archive had them.

@@ -35,6 +35,7 @@ func (a *Archiver) plan(ctx context.Context, img *inner.Image) (p plan, err erro
 		return p, err
 	}
 	restored := tip.N != 0 && note.Token != "" && note.Token != tip.Restored
+	busy, consents := a.writer.yield(), tip.N != 0 && a.opts.NewTimeline == tip.Timeline+1
 	if restored && note.Last == tip.N { // nobody has written the archive since the restore
 		if img.Front.Ended { // a link needs a segment after it
 			return p, fmt.Errorf("archive: no program has opened the restored log in %s yet, and its timeline begins only then", a.log.Dir)
@@ -43,16 +44,16 @@ func (a *Archiver) plan(ctx context.Context, img *inner.Image) (p plan, err erro
 		if from, err = a.writer.piece(ctx, note.Piece); err == nil || errors.Is(err, ErrNoPoint) {
 			p, err = a.join(ctx, img, piece{}, from)
 		}
-	} else if p, err = a.join(ctx, img, tip, tip); err == nil && !a.explains(p, note) {
-		if a.opts.NewTimeline != tip.Timeline+1 {
+	} else if p, err = a.join(ctx, img, tip, tip); err == nil && (!a.explains(p, note) || busy != nil && consents) {
+		if !consents {
 			return p, fmt.Errorf("%w: the archive has timeline %d up to LSN %d, from %s. The log in %s may be an older copy, or have lost records. "+
-				"If it is the right one, set Options.NewTimeline to %d", ErrDiverged, tip.Timeline, tip.End.Last, head.Writer, a.log.Dir, tip.Timeline+1)
+				"If it is a copy, give it another archive. If it is the right one, set Options.NewTimeline to %d", ErrDiverged, tip.Timeline, tip.End.Last, head.Writer, a.log.Dir, tip.Timeline+1)
 		}
 		restored = true
 		p, err = a.join(ctx, img, piece{}, piece{}) // nothing says that equal names have equal bytes
 	}
-	if err == nil && !restored && !a.writer.joined {
-		err = a.writer.yield(p)
+	if err == nil && !consents {
+		err = busy
 	}
 	p.from.Restored, p.from.Timeline, p.from.Time = note.Token, max(tip.Timeline, 1), tip.Time
 	p.from.Era = tip.Era
@@ -70,7 +71,7 @@ func (a *Archiver) explains(p plan, n note) bool {
 		return true
 	case a.writer.joined && !a.log.IsReadOnly(): // nothing else changes a log while it is open for writing
 		return true
-	case n.Token != tip.Restored || len(p.parts) == 0:
+	case n.Token != tip.Restored || !a.writer.site.isCurrent(a.writer.head) || len(p.parts) == 0:
 		return false
 	case p.parts[0].Header.ID <= tip.End.ID:
 		return p.cause == CauseTruncation && p.from.N == 0

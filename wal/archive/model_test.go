@@ -373,6 +373,9 @@ func (w *world) fork(*node) {
 	n.ok(err)
 	w.say("%s: restored %+v", n.tag, p)
 	n.first = p.First
+	spans, err := History(w.t.Context(), w.bucket)
+	n.ok(err)
+	n.opts.NewTimeline = spans[len(spans)-1].To.Timeline + 1
 	n.open()
 	n.start()
 	w.sync(n) // must succeed

@@ -36,12 +36,19 @@ func pieceNumber(name string) uint64 {
 
 // head is the line of the object HEAD.
 type head struct {
-	Log    string `json:"log"`    // id of the log
-	Token  string `json:"token"`  // random, and new for each version of HEAD
-	Writer string `json:"writer"` // host:directory, process N
+	Log    string `json:"log"`          // id of the log
+	ID     string `json:"id,omitempty"` // of the archive, random; older releases leave out this, and the fields from Hold to Pids
+	Token  string `json:"token"`        // random, and new for each version of HEAD
+	Writer string `json:"writer"`       // host:directory, process N
 
 	Busy   time.Time `json:"busy,omitzero"`    // until then the writer counts as running; zero: it has closed
 	Inside bool      `json:"inside,omitempty"` // it is the log's own program
+
+	// The directory of the writer: see site.
+	Hold uint64 `json:"hold,omitempty"` // a mark with a lower version is of an older copy
+	Dir  string `json:"dir,omitempty"`
+	Lock string `json:"lock,omitempty"`
+	Pids string `json:"pids,omitempty"` // see host
 
 	// Numbers of pieces: 1 <= Floor <= Oldest <= Last, unless Last is 0.
 	Floor  uint64 `json:"floor"`  // retention may have deleted the earlier ones
@@ -55,8 +62,11 @@ type head struct {
 }
 
 func (h head) valid() bool {
-	return 1 <= h.Floor && h.Floor <= h.Oldest && h.Oldest <= max(h.Last, 1) && h.Era <= h.Last
+	return 1 <= h.Floor && h.Floor <= h.Oldest && h.Oldest <= max(h.Last, 1) && h.Era <= h.Last && idForm.MatchString(h.ID)
 }
+
+// idForm matches the id of an archive, which becomes a part of a file name.
+var idForm = regexp.MustCompile(`^[A-Z2-7]{0,64}$`)
 
 // piece is the line of a piece: the log at one point. The body has the bytes of its last segment from
 // Off on, at least up to End, or none.

@@ -18,6 +18,7 @@ func TestLitestream1301TwoWritersNeverMixTheirHistories(t *testing.T) {
 		a.save(5)
 		b, _, err := a.restore("b", RestoreOptions{})
 		a.ok(err)
+		b.opts.NewTimeline = 2
 		b.start()
 		b.save(3)
 		a.write(3)
@@ -35,6 +36,7 @@ func TestLitestream1457OldWriterThatRestartsDoesNotTakeTheArchiveBack(t *testing
 		a.save(5)
 		b, _, err := a.restore("b", RestoreOptions{})
 		a.ok(err)
+		b.opts.NewTimeline = 2
 		b.start()
 		b.save(1)
 		for range 2 { // the second time it has none of the segments that the archive knows
@@ -138,7 +140,7 @@ func TestLitestream781UploadsGoOnAfterARestore(t *testing.T) {
 				}
 				m.tag = "b"
 				m.write(2)
-				pass(2 * time.Second)
+				pass(claimLasts)
 				require.Equal(t, 2, m.archiver.Status().Timeline)
 				require.Equal(t, "a1-a4 b5-b6", m.restores(RestoreOptions{}))
 				require.Equal(t, "a1-a9", m.restores(RestoreOptions{Time: before}))
@@ -168,6 +170,7 @@ func TestSlateDBRFC0026WriterIsFencedAlsoWhenRetentionHasFreedItsNextName(t *tes
 		b, _, err := a.restore("b", RestoreOptions{})
 		a.ok(err)
 		b.opts.Keep = time.Second
+		b.opts.NewTimeline = 2
 		b.start()
 		b.save(200)
 		b.snapshot()

@@ -198,37 +198,39 @@ func (o *outbox) closeArchiverInOutage() string {
 	return o.Segments()[0].Path
 }
 
-func TestAQueueThatClosesAfterItsArchiverKeepsItsSegments(t *testing.T) {
+func TestAQueueKeepsItsSegmentsLongAfterItsArchiverHasClosed(t *testing.T) {
 	withOutbox(t, func(o *outbox) {
 		oldest := o.closeArchiverInOutage()
-		pass(ownerGrace - time.Second)
+		pass(time.Hour)
 		o.ok(o.queue.Close())
 		_, err := o.disk.Stat(oldest)
 		o.ok(err)
 	})
 }
 
-func TestAQueueThatOutlivesItsArchiverDropsItsSegments(t *testing.T) {
+func TestAFullQueueNamesItsArchiveAndGoesOnAfterEnd(t *testing.T) {
 	withOutbox(t, func(o *outbox) {
 		oldest := o.closeArchiverInOutage()
-		pass(2 * ownerGrace)
-		_, err := o.disk.Stat(oldest)
-		require.ErrorIs(o.t, err, fs.ErrNotExist)
-	})
-}
-
-func TestAFullQueueDoesNotWaitForAClosedArchiver(t *testing.T) {
-	withOutbox(t, func(o *outbox) {
-		o.closeArchiverInOutage()
 		o.disk.SetLimit(o.disk.Used())
-		o.work(60)
+		var err error
+		for err == nil {
+			_, err = o.queue.Put(o.t.Context(), make([]byte, kib))
+		}
+		require.ErrorIs(o.t, err, wal.ErrNoSpace)
+		require.ErrorContains(o.t, err, "archive.End")
+		o.ok(End(o.queue.Log()))
+		pass(time.Second)
+		_, err = o.disk.Stat(oldest)
+		require.ErrorIs(o.t, err, fs.ErrNotExist)
+		_, err = o.queue.Put(o.t.Context(), make([]byte, kib))
+		o.ok(err)
 	})
 }
 
 func TestAQueueBeginsNoSegmentInCloseThatWouldExceedMaxHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := &outbox{machine: newMachine(t, newBucket(), "a")}
-		o.logOpts = wal.Options{AwaitArchive: true}
+		o.logOpts = wal.Options{}
 		o.opts.MaxHeld = 64 * kib
 		run := func(work func()) {
 			o.queue, o.consumer = o.openQueue(o.disk.FS(), logDir)

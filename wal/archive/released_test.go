@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -73,7 +74,9 @@ func TestStoredArchiveSurvivesAPowerLossUnderItsFirstWriter(t *testing.T) {
 		m.logOpts.Codec = codec
 		m.open()
 		require.Equal(t, [2]string{stateAt(8), "a9-a10 b11-b12 c13-c14"}, [2]string{state, m.has()})
-		a, err := Start(m.Log, store, &Options{Keep: time.Hour, Logger: slog.New(slog.DiscardHandler)})
+		newest, err := Rehearse(t.Context(), store, logDir, &RestoreOptions{FS: wal.NewMemFS()})
+		m.ok(err)
+		a, err := Start(m.Log, store, &Options{Keep: time.Hour, NewTimeline: newest.Timeline + 1, Logger: slog.New(slog.DiscardHandler)})
 		m.ok(err)
 		m.ok(errors.Join(a.Prune(t.Context()), a.Close(t.Context())))
 	}
@@ -87,5 +90,44 @@ func TestStoredArchiveHasAStepOfTheClock(t *testing.T) {
 		p, err := Rehearse(t.Context(), store, logDir, &RestoreOptions{FS: wal.NewMemFS(), Time: time.Date(2000, 1, 1, 0, minute, 0, 0, time.UTC)})
 		require.NoError(t, err)
 		require.Equal(t, want, p.Last, "minute %d", minute)
+	}
+}
+
+// Each sample has a log with 305 records, and its archive with the first 105. The log has dropped all records but the last
+// while uploads failed, and was then closed.
+func TestStoredLogGoesOnWithItsArchive(t *testing.T) {
+	for _, c := range []struct {
+		name, checksum string
+		remembers      bool
+	}{
+		{"1a442383-lagging", "e7a7581b921e8f99c4a11231c3a2f5fef656b91b48b6e8b39afa1229039b869f", false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			root := sample.Unpack(t, c.name, c.checksum)
+			store, quiet := Dir(filepath.Join(root, "store")), slog.New(slog.DiscardHandler)
+			run := func(work func(*machine)) {
+				l, err := wal.Open(filepath.Join(root, "log"), &wal.Options{SegmentSize: wal.MinSegmentSize, Sync: wal.SyncNone, Logger: quiet})
+				require.NoError(t, err)
+				defer l.Close()
+				work(&machine{Log: l, t: t, tag: "a"})
+			}
+			drop := func(m *machine) {
+				m.write(200)
+				m.ok(m.TruncateFront(m.LastLSN()))
+			}
+			upload := func(m *machine) {
+				a, err := Start(m.Log, store, &Options{Logger: quiet})
+				m.ok(err)
+				m.ok(a.Close(t.Context()))
+				p, err := Rehearse(t.Context(), store, logDir, &RestoreOptions{FS: wal.NewMemFS(), First: 1})
+				m.ok(err)
+				require.Equal(t, [3]int{1, 1, int(m.LastLSN())}, [3]int{p.Timeline, int(p.First), int(p.Last)})
+			}
+			if !c.remembers {
+				run(upload)
+			}
+			run(drop)
+			run(upload)
+		})
 	}
 }

@@ -40,7 +40,10 @@ type RestoreOptions struct {
 
 	// FirstTimeline is the timeline in which the caller has copied its state, such as the store of a machine. That
 	// state ends with the record before First. Restore returns [ErrTimeline] unless the point has the same record.
-	// With 0 it does so only for a machine with a store, and only if the archive has two such records.
+	// Without First, and for a set of streams, the point must be in that timeline.
+	//
+	// Once the archive has a second timeline, a machine with a store needs FirstTimeline, also on a stream. So does
+	// a plain log with First and without Snapshot. The exception is a state whose last record all timelines share.
 	FirstTimeline int
 
 	// Snapshot gets the newest snapshot that has no record after the log's end. It must make it durable.
@@ -184,6 +187,9 @@ func (r *restore) run(ctx context.Context, store Store, dir string) (Point, erro
 		err = r.target.commit(front, note{rand.Text(), from.N, r.head.Last})
 	}
 	if err == nil {
+		err = r.checkSetTimeline(ctx)
+	}
+	if err == nil {
 		err = r.checkLog(ctx, front)
 	}
 	if errors.Is(err, wal.ErrCorrupt) {
@@ -200,8 +206,8 @@ func (r *restore) choose(ctx context.Context, store Store) (p piece, err error) 
 	if r.Piece != 0 && !r.Time.IsZero() {
 		return p, errors.New("archive: RestoreOptions has both Time and Piece, want at most one")
 	}
-	if r.FirstTimeline < 0 || r.FirstTimeline > 0 && r.First == 0 {
-		return p, fmt.Errorf("archive: RestoreOptions has FirstTimeline %d and First %d, want both above 0, or no FirstTimeline", r.FirstTimeline, r.First)
+	if r.FirstTimeline < 0 {
+		return p, fmt.Errorf("archive: RestoreOptions has FirstTimeline %d, want none below 0", r.FirstTimeline)
 	}
 	r.catalog, _, err = readCatalog(ctx, patient(store))
 	if errors.Is(err, wal.ErrCorrupt) && r.Piece != 0 {

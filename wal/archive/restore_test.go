@@ -227,6 +227,8 @@ func TestEachCallOfARestoreMayFail(t *testing.T) {
 
 func TestPowerLossOfADirectoryStoreKeepsWhatSyncHasConfirmed(t *testing.T) {
 	scenario(t, func(t *testing.T, m *machine) {
+		m.stop()
+		m.ok(End(m.Log))
 		disk := waltest.New(4096)
 		a, err := Start(m.Log, dirOn(disk.FS(), "/a/b"), &Options{Interval: time.Hour})
 		m.ok(err)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/tidemark/tidemark/wal"
@@ -17,7 +16,7 @@ import (
 // claimEvery is how often a writer with nothing to upload checks that it still can.
 const claimEvery = time.Minute
 
-// claimLoop renews the claim between rounds that are far apart.
+// claimLoop renews the claim between rounds that are far apart, or that fail before they write HEAD.
 func (a *Archiver) claimLoop() {
 	for pause := claimEvery; sleep(a.running, pause) == nil; {
 		pause = longestPause
@@ -70,10 +69,10 @@ func (a *Archiver) asOwner(ctx context.Context, f func(context.Context) error) e
 // round uploads what the log has now. again says that the error is only due to a change of the log.
 func (a *Archiver) round(ctx context.Context, flush bool) (again bool, err error) {
 	began, w := time.Now(), &a.writer
-	if !w.fresh {
-		if err := w.read(ctx); err != nil {
-			return false, err
-		}
+	defer func() { a.noteRefusal(err) }()
+	err = a.look(ctx)
+	if err != nil {
+		return false, err
 	}
 	img, err := a.log.Image(flush)
 	defer func() { again = err != nil && a.log.Changed(&img, err) }()
@@ -91,7 +90,7 @@ func (a *Archiver) round(ctx context.Context, flush bool) (again bool, err error
 	}
 	if err == nil && (!w.fresh || len(p.parts) == 0 && (flush || time.Since(w.wrote) >= claimEvery)) {
 		a.warnOfTakeover()
-		err = w.claim(ctx, img.Front.Log.String())
+		err = a.claim(ctx, img.Front.Log.String())
 	}
 	if err != nil || !ready {
 		return false, err
@@ -103,14 +102,34 @@ func (a *Archiver) round(ctx context.Context, flush bool) (again bool, err error
 	if err = c.run(ctx, p); err == nil && !w.tip.Partial {
 		a.progress.caughtUp(began)
 	}
-	return false, err
+	return false, cmp.Or(err, w.markErr)
 }
 
-// warnOfTakeover comes before a claim, whose put may succeed although it returns an error. A failover cannot be
-// told from a copy for tests. A writer in the same place is this log's own, before a restart.
+// look begins a round. It reads the archive and the log's directory, as far as these may have changed.
+func (a *Archiver) look(ctx context.Context) (err error) {
+	w := &a.writer
+	a.storeMark()
+	if w.closing.Load() { // the last claim raises the version of the mark, which a fenced writer must not do
+		w.fresh = false
+	}
+	if !w.fresh {
+		err = w.read(ctx)
+	}
+	if err != nil || w.fresh && w.inside {
+		return err
+	}
+	site, err := readSite(a.log, w.host)
+	if err != nil {
+		return err
+	}
+	w.site = site
+	return a.checkStore()
+}
+
+// warnOfTakeover comes before a claim, whose put may succeed although it returns an error.
 func (a *Archiver) warnOfTakeover() {
 	w := &a.writer
-	if w.claimed || time.Until(w.head.Busy) <= 0 || strings.HasPrefix(w.head.Writer, w.place) || w.head.Writer == w.ousted {
+	if w.claimed || w.claimant.left(w.head) <= 0 || w.hasSameLog() || w.succeedsDead() || w.head.Writer == w.ousted {
 		return
 	}
 	w.ousted = w.head.Writer
@@ -124,7 +143,9 @@ func (a *Archiver) reached(img *inner.Image) {
 	a.writer.joined = true
 	a.log.ForgetExcess()
 	a.progress.reached(a.writer.tip, img.Epoch)
-	if err := a.log.Release(a.writer.tip.End.ID); err != nil && !errors.Is(err, wal.ErrClosed) {
+	err := a.log.Release(a.writer.head.ID, a.writer.tip.End.ID)
+	a.storeMark()
+	if err != nil && !errors.Is(err, wal.ErrClosed) {
 		a.opts.Logger.Warn("archive: the log could not drop the segments that it has kept for the archive", "err", err)
 	}
 }

@@ -69,6 +69,7 @@ func TestFullDiskSpendsNoKeptSpaceOnSegmentsThatAnArchiveKeeps(t *testing.T) {
 				m.ok(m.upload())
 			} else {
 				m.stop()
+				m.ok(End(m.Log))
 			}
 			pass(2 * time.Second)
 			m.ok(feed(live, 50, make([]byte, 2*kib)))
@@ -143,6 +144,7 @@ func TestRestoreBringsBackTheRecordThatASetHasGivenUp(t *testing.T) {
 		_, err = restored.ReadFile(path)
 		require.ErrorIs(m.t, err, os.ErrNotExist)
 
+		m.ok(End(m.Log))
 		m.link.bucket = newBucket()
 		m.start()
 		require.ErrorIs(m.t, m.rehearse(RestoreOptions{}), wal.ErrCorrupt)
@@ -174,7 +176,7 @@ func TestRestoreChecksKeysWithoutACompressor(t *testing.T) {
 	})
 }
 
-func TestReclaimDoesNotWaitForAClosedArchiver(t *testing.T) {
+func TestReclaimKeepsWhatTheArchiveLacksUntilEnd(t *testing.T) {
 	withSet(t, wal.Options{SegmentSize: 16 * kib}, func(m *machine, set *streams.Set, dead, _ *streams.Stream) {
 		m.link.down()
 		m.start()
@@ -182,6 +184,8 @@ func TestReclaimDoesNotWaitForAClosedArchiver(t *testing.T) {
 		oldest := m.Segments()[0].ID
 		m.stop()
 		m.ok(set.Reclaim(m.t.Context()))
+		require.Equal(m.t, oldest, m.Segments()[0].ID)
+		m.ok(End(set.Log()))
 		require.Greater(m.t, m.Segments()[0].ID, oldest)
 	})
 }

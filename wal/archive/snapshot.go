@@ -43,7 +43,7 @@ func (a *Archiver) storeSnapshot(ctx context.Context, lsn wal.LSN, epoch uint64,
 	s, store := snapshot{Token: rand.Text(), LSN: lsn}, timed{}
 	var term int
 	defer a.storing.Store(nil)
-	err := a.upload(ctx, true, func(ctx context.Context) error {
+	err := a.flush(ctx, func(ctx context.Context) error {
 		s.At, store = a.writer.tip.N, a.writer.store
 		term = a.writer.term
 		begun := s

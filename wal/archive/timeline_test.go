@@ -1,10 +1,8 @@
 package archive
 
 import (
-	"fmt"
 	"regexp"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +10,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/format/machinefmt"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
 )
 
 // numberAfter returns the number that follows words in text.
@@ -54,14 +53,18 @@ func (m *machine) tries(o RestoreOptions) error {
 func TestStoreIsJoinedOnlyToItsOwnHistory(t *testing.T) {
 	scenario(t, func(t *testing.T, a *machine) {
 		b := fork(a)
-		require.NoError(t, b.tries(RestoreOptions{First: 6}), "only a store's log needs the option")
+		require.ErrorIs(t, b.tries(RestoreOptions{First: 6}), ErrTimeline, "a plain engine's snapshot")
+		require.NoError(t, b.tries(RestoreOptions{First: 6, FirstTimeline: 2}))
+		require.NoError(t, b.tries(RestoreOptions{First: 6, Snapshot: into(new(string))}), "the state comes from the archive")
+		require.NoError(t, b.tries(RestoreOptions{}))
 		b.endWithStore()
 		for _, c := range []struct {
 			state    wal.LSN // its last record
 			timeline int
 			refusal  string
 		}{
-			{0, 0, ""}, {3, 0, ""}, {3, 1, ""}, {3, 2, ""}, {4, 2, ""}, {7, 0, ""},
+			{0, 0, ""}, {3, 0, ""}, {3, 1, ""}, {3, 2, ""}, {4, 2, ""}, {7, 2, ""},
+			{7, 0, "Set FirstTimeline"}, // timeline 1 may have had a record 7 that it never uploaded
 			{4, 0, "Set FirstTimeline"}, {6, 0, "Set FirstTimeline"}, {4, 1, "Restore piece"},
 			{7, 1, "no record 7 of timeline 1"}, {3, 3, "no record 3 of timeline 3"},
 		} {
@@ -73,7 +76,9 @@ func TestStoreIsJoinedOnlyToItsOwnHistory(t *testing.T) {
 			require.ErrorIs(t, err, ErrTimeline, "a store is joined to another history: %+v", c)
 			require.ErrorContains(t, err, c.refusal)
 		}
-		require.ErrorContains(t, b.tries(RestoreOptions{FirstTimeline: 1}), "want both above 0")
+		require.ErrorContains(t, b.tries(RestoreOptions{}), "Set FirstTimeline")
+		require.ErrorContains(t, b.tries(RestoreOptions{FirstTimeline: 1}), "Choose a point of that timeline")
+		require.NoError(t, b.tries(RestoreOptions{FirstTimeline: 2}))
 
 		o := RestoreOptions{First: 5, FirstTimeline: 1}
 		o.Piece = uint64(numberAfter(t, "Restore piece ", b.tries(o).Error()))
@@ -105,65 +110,30 @@ func TestStateOfATimelineThatRetentionHasRemovedIsRefused(t *testing.T) {
 	}, func(m *machine) { m.opts.Keep = time.Minute })
 }
 
-const takeover = "level=WARN msg=\"archive: this log takes over"
+func TestStoreOnAStreamNeedsItsTimeline(t *testing.T) {
+	withSet(t, wal.Options{}, func(m *machine, _ *streams.Set, a, _ *streams.Stream) {
+		m.start()
+		m.ok(feed(a, 1, []byte("x")))
+		m.ok(m.archiver.Close(m.t.Context()))
+		fsys := wal.NewMemFS()
+		_, err := Restore(m.t.Context(), m.link, logDir, &RestoreOptions{FS: fsys})
+		m.ok(err)
+		set, err := streams.Open(logDir, &streams.Options{Log: wal.Options{FS: fsys}})
+		m.ok(err)
+		defer set.Close()
+		st, err := set.Create("store", 1)
+		m.ok(err)
+		m.Log = set.Log()
+		m.start()
+		m.ok(m.upload())
+		m.ok(m.tries(RestoreOptions{}))
 
-// twin returns a machine with an exact copy of the disk of m. Its log is open.
-func (m *machine) twin(tag string) *machine {
-	twin := newMachine(m.t, m.link.bucket, tag)
-	twin.disk = m.disk.State().Newest().Disk()
-	twin.open()
-	return twin
-}
-
-func TestTakeoverFromARunningWriterIsLoggedAndCanBeUndone(t *testing.T) {
-	for _, records := range []int{0, 2} {
-		t.Run(fmt.Sprint(records), func(t *testing.T) {
-			scenario(t, func(t *testing.T, a *machine) {
-				a.save(3)
-				b := a.twin("b")
-				b.start()
-				b.save(records)
-				pass(5 * time.Minute)
-				lines := b.lines.String()
-				require.Equal(t, 1, strings.Count(lines, takeover), "the takeover is silent")
-				require.Contains(t, lines, `writer="a:`)
-				require.Equal(t, "a1-a3", a.restores(RestoreOptions{Piece: uint64(numberAfter(t, "its_last_piece=", lines))}))
-				a.write(4)
-				require.ErrorIs(t, a.upload(), ErrFenced)
-
-				b.kill()
-				a.restart()
-				if err := a.upload(); err != nil {
-					a.opts.NewTimeline = numberAfter(t, "NewTimeline to ", err.Error())
-					a.restart()
-				}
-				a.save(1)
-				require.Equal(t, "a1-a8", a.restores(RestoreOptions{}))
-			})
-		})
-	}
-}
-
-func TestFailoverWarnsOnlyWhileTheWriterMayRun(t *testing.T) {
-	for name, c := range map[string]struct {
-		end   func(*machine)
-		warns bool
-	}{
-		"killed":         {(*machine).kill, true},
-		"killed earlier": {func(m *machine) { m.kill(); pass(2 * time.Minute) }, false},
-		"closed":         {func(m *machine) { m.ok(m.archiver.Close(m.t.Context())) }, false},
-	} {
-		scenario(t, func(t *testing.T, a *machine) {
-			a.save(2)
-			a.restart()
-			a.save(1)
-			require.NotContains(t, a.lines.String(), takeover)
-			c.end(a)
-			b := a.twin("b")
-			b.start()
-			b.save(2)
-			require.Equal(t, c.warns, strings.Contains(b.lines.String(), takeover), name)
-			require.Equal(t, "a1-a3 b4-b5", b.restores(RestoreOptions{}))
-		})
-	}
+		m.ok(st.SetMeta(machinefmt.Root{Kind: machinefmt.InStore}.Append(nil)))
+		m.ok(m.upload())
+		require.ErrorContains(m.t, m.tries(RestoreOptions{}), "Set FirstTimeline")
+		require.ErrorIs(m.t, m.tries(RestoreOptions{FirstTimeline: 1}), ErrTimeline)
+		m.ok(m.tries(RestoreOptions{FirstTimeline: 2}))
+		_, err = Rehearse(m.t.Context(), m.link, logDir, &RestoreOptions{FS: wal.NewMemFS()})
+		m.ok(err)
+	})
 }

@@ -160,7 +160,7 @@ type machine struct {
 	t    *testing.T
 	disk *waltest.Disk
 	link *link
-	host string
+	host host
 	tag  string // begins its records
 
 	logOpts wal.Options
@@ -205,7 +205,7 @@ func scenario(t *testing.T, f func(*testing.T, *machine), setup ...func(*machine
 func beside(m *machine) { m.beside = true }
 
 func newMachine(t *testing.T, b *bucket, tag string) *machine {
-	m := &machine{t: t, disk: waltest.New(512), link: &link{bucket: b}, host: tag, tag: tag, logOpts: wal.Options{SegmentSize: wal.MinSegmentSize}}
+	m := &machine{t: t, disk: waltest.New(512), link: &link{bucket: b}, host: host{name: tag, boot: tag}, tag: tag, logOpts: wal.Options{SegmentSize: wal.MinSegmentSize}}
 	t.Cleanup(m.kill)
 	return m
 }
@@ -265,6 +265,46 @@ func (m *machine) kill() {
 		_ = m.Close()
 	}
 	m.disk, m.Log = next, nil
+}
+
+// leave closes the archiver and the log, as a program does that ends.
+func (m *machine) leave() {
+	m.t.Helper()
+	m.ok(m.archiver.Close(m.t.Context()))
+	m.ok(m.Close())
+	m.kill()
+}
+
+// cp returns a machine with a copy of each file in dir, and with the host name and the path of m. Its log is closed.
+func (m *machine) cp(tag, dir string) *machine {
+	m.t.Helper()
+	c := newMachine(m.t, m.link.bucket, tag)
+	c.host, c.opts, c.beside = m.host, m.opts, m.beside
+	m.ok(c.disk.Mkdir(logDir, 0o700))
+	entries, err := m.disk.ReadDir(dir)
+	m.ok(err)
+	for _, e := range entries {
+		data, err := m.disk.ReadFile(dir + "/" + e.Name())
+		m.ok(err)
+		m.ok(writeFile(c.disk.FS(), logDir+"/"+e.Name(), data))
+	}
+	return c
+}
+
+// backup is cp of a checkpoint.
+func (m *machine) backup(tag string) *machine {
+	m.t.Helper()
+	_, err := m.Checkpoint("/" + tag)
+	m.ok(err)
+	return m.cp(tag, "/"+tag)
+}
+
+// churn appends the records of a few segments, and drops all records but the last.
+func (m *machine) churn() {
+	m.t.Helper()
+	m.write(200)
+	m.ok(m.TruncateFront(m.LastLSN()))
+	synctest.Wait()
 }
 
 // restart kills the process and starts it again.

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"strings"
 	"sync/atomic"
 	"time"
 )
@@ -28,11 +27,17 @@ type writer struct {
 	version string // of HEAD; "": there is none
 	tip     piece  // piece head.Last; zero: there is none
 
+	host           host
 	place          string      // head.Writer without the number of the process
 	inside         bool        // it is the log's own program
 	closing        atomic.Bool // Close has begun; any goroutine sets it
 	mustExist      bool        // of Options
 	awaitsSnapshot bool
+
+	site        site   // as the last round has found it
+	holdVersion uint64 // of the durable mark, if that names this archive
+	markErr     error  // not nil: no durable mark names this archive
+	claimant    claimant
 
 	term    int       // counts how often this writer has taken the archive back
 	joined  bool      // the log has continued the archive
@@ -55,6 +60,7 @@ func (w *writer) read(ctx context.Context) error {
 	case w.claimed && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNoHead)):
 		return errors.New("archive: the store no longer has the object HEAD: was it deleted, or is a disk not mounted?")
 	case err != nil:
+		w.claimant.missed()
 		return err
 	case c.head.Token == w.trying:
 		w.claimed, w.trying, w.head = true, "", c.head
@@ -96,6 +102,7 @@ func (w *writer) supplanted(ctx context.Context, c catalog) error {
 	w.joined = false
 	w.trying = ""
 	w.term++
+	w.claimant = claimant{}
 	return nil
 }
 
@@ -109,27 +116,8 @@ func (e *rollbackError) Error() string {
 
 func (e *rollbackError) Unwrap() error { return ErrFenced }
 
-// errBusy is the error of yield.
-var errBusy = errors.New("archive: another writer is at work")
-
-// yield returns an error if this writer must not take the place of one that runs. A read-only log leaves
-// the archive to the log's own program, which keeps segments and stores snapshots. And a log in another
-// place must have the tip: a copy can explain any lack by a truncation of its own.
-func (w *writer) yield(p plan) error {
-	left := time.Until(w.head.Busy)
-	if w.claimed || left <= 0 || left > 2*claimEvery {
-		return nil
-	}
-	if w.head.Inside && !w.inside || p.cause != "" && !strings.HasPrefix(w.head.Writer, w.place) {
-		return fmt.Errorf("%w: %s. If it has died, try again in %v", errBusy, w.head.Writer, left.Round(time.Second))
-	}
-	return nil
-}
-
-// claim writes HEAD for the log with that id, which fences any other writer.
-func (w *writer) claim(ctx context.Context, log string) error {
-	h := w.head
-	h.Log = log
+// claim writes h as HEAD, which fences any other writer.
+func (w *writer) claim(ctx context.Context, h head) error {
 	h.Snapshots = h.Snapshots || w.awaitsSnapshot
 	err := w.write(ctx, h)
 	if err == nil && !w.probed {
@@ -155,8 +143,12 @@ func (w *writer) write(ctx context.Context, h head) error {
 	w.trying = cmp.Or(w.trying, rand.Text())
 	h.Token, h.Writer, h.Inside, h.Busy = w.trying, fmt.Sprintf("%s%d", w.place, os.Getpid()), w.inside, time.Time{}
 	if !w.closing.Load() {
-		h.Busy = time.Now().Add(claimEvery + claimEvery/2).UTC()
+		h.Busy = time.Now().Add(claimLasts).UTC()
 	}
+	h.Hold = max(h.Hold, w.holdVersion)
+	h.Dir = w.site.dir
+	h.Lock = w.site.lock
+	h.Pids = w.host.pids
 	data, err := encode(h, withRoom(nil))
 	if err != nil {
 		return err

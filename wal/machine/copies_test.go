@@ -317,7 +317,6 @@ func TestArchiveGoesOnAfterAGap(t *testing.T) {
 // reopenFindsNoGap closes the machine. Then it opens it, and continues the archive.
 func (o *original) reopenFindsNoGap(store archive.Store) {
 	o.close()
-	o.log.AwaitArchive = true
 	o.open("log")
 	a, err := archive.Start(o.Log(), store, &archive.Options{Logger: o.log.Logger})
 	require.NoError(o.t, err)
@@ -348,18 +347,17 @@ func TestSaveAfterTheArchiversCloseLeavesNoGap(t *testing.T) {
 	eachOriginal(t, func(t *testing.T, o *original) {
 		store := o.archiveOnce()
 		o.dropFirstSegment()
-		time.Sleep(50 * time.Second)
+		time.Sleep(time.Hour)
 		o.reopenFindsNoGap(store)
 	})
 }
 
-func TestSpaceReturnsAMinuteAfterTheArchiversClose(t *testing.T) {
+func TestSpaceReturnsWithTheEndOfTheArchive(t *testing.T) {
 	eachOriginal(t, func(t *testing.T, o *original) {
 		o.archiveOnce()
 		oldest := o.Log().Segments()[0].ID
 		o.dropFirstSegment()
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		require.NoError(t, archive.End(o.Log()))
 		require.Greater(t, o.Log().Segments()[0].ID, oldest)
 	})
 }

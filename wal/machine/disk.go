@@ -211,7 +211,6 @@ func (d *disk) saveInRelief(m *core, cause error) error {
 // find out if the space is enough. Requires mu, and that the reserve is not lent.
 func (d *disk) relieve() {
 	defer d.reliefs.Add(1)
-	d.log.EndGrace()
 	machines := slices.SortedFunc(maps.Keys(d.shares), func(a, b *core) int { return strings.Compare(a.name, b.name) })
 	for _, m := range machines {
 		m.pause()

@@ -221,6 +221,8 @@ func TestFullDiskRecoversWhenAnArchiveIsGivenUp(t *testing.T) {
 		err = s.try(row(1, 10_000))
 	}
 	require.ErrorIs(t, err, wal.ErrNoSpace)
+	require.ErrorContains(t, err, "archive.End")
 	require.Error(t, a.Close(t.Context()))
+	require.NoError(t, archive.End(s.Log()))
 	s.do(row(1, 10_000))
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/tidemark/tidemark/internal/detach"
 	"github.com/tidemark/tidemark/internal/spin"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/internal/savewatch"
 )
 
@@ -137,9 +136,6 @@ func (m *Machine[S, R]) Close() error { return m.close() }
 func (m *core) shutDown() error {
 	if m.unfollow != nil {
 		m.unfollow()
-	}
-	if m.opts.Set == nil { // the last save may outlast the time for which a closed archiver keeps segments
-		inner.Of(m.log.files()).ProlongGrace()
 	}
 	m.mu.Lock()
 	m.mu.closed = true

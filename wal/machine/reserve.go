@@ -54,7 +54,7 @@ func (r *saveRoom) take(bytes int64) error {
 	case err == nil, errors.Is(err, wal.ErrClosed):
 		return err
 	case vfs.IsNoSpace(err):
-		return fmt.Errorf("%w: hold %d bytes for the next save: %w", wal.ErrNoSpace, size, err)
+		return fmt.Errorf("%w: hold %d bytes for the next save: %w%s", wal.ErrNoSpace, size, err, r.HeldNote())
 	}
 	return fmt.Errorf("%w: hold %d bytes for the next save: %w", wal.ErrNotReady, size, err)
 }

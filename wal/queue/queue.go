@@ -85,7 +85,7 @@ func (q *Queue) shutDown() error {
 	q.saving.Lock()
 	defer q.saving.Unlock()
 	err := q.save(inLog)
-	if err == nil && !q.opts.Log.AwaitArchive { // an archive lacks the end of the newest segment, which may exceed its MaxHeld
+	if err == nil && !q.inner.HasCopy() { // an archive lacks the end of the newest segment, which may exceed its MaxHeld
 		_ = q.reclaim(worthRotation) // or the next Open does
 	}
 	return cmp.Or(err, q.log.Close())

@@ -69,7 +69,6 @@ func (q *Queue) withSaving(ctx context.Context, work func()) error {
 
 // makeSpace frees what it can for a Put that has found the disk full. Requires saving.
 func (q *Queue) makeSpace() {
-	q.inner.EndGrace()
 	front := q.front()
 	// If the save fails, a crash only forgets counts. The next write tells whether the truncation has helped.
 	_ = q.save(anywhere)

@@ -12,8 +12,7 @@ import (
 // This file resumes the reclaiming that a hold or an archive has stopped. The log does not say when these
 // end, so the cleaner looks.
 
-// A set looks so often. It drops segments at the second look that finds them free. So a program may
-// close its archiver and then the set, and the next run still has the segments that the archive lacks.
+// A set looks so often.
 const (
 	lookWhenFull  = time.Second
 	lookOtherwise = 30 * time.Second
@@ -26,7 +25,6 @@ const fullFor = time.Minute
 type held struct {
 	cut       LSN           // the highest position at which the set has truncated its log
 	lookEvery time.Duration // 0: nothing was held at the last census
-	freeSince time.Time     // zero: the last look has found a holder
 }
 
 // holder names the archive or the hold that keeps the oldest segment, or returns "".
@@ -45,7 +43,6 @@ func (s *Set) holder() string {
 // noteHeld ends a census. Requires cleaner.working.
 func (s *Set) noteHeld() {
 	h := &s.cleaner.held
-	h.freeSince = time.Time{}
 	first := s.log.FirstLSN()
 	switch gain := inner.Of(s.log).GainAt(first); {
 	case first >= h.cut && !gain.Uncopied && !gain.Released:
@@ -57,18 +54,8 @@ func (s *Set) noteHeld() {
 	}
 }
 
-// isReleased reports whether held segments have been free for long enough. Requires cleaner.working.
-func (s *Set) isReleased() bool {
-	h := &s.cleaner.held
-	if h.lookEvery == 0 || s.holder() != "" {
-		h.freeSince = time.Time{}
-		return false
-	}
-	if h.freeSince.IsZero() {
-		h.freeSince = time.Now()
-	}
-	return time.Since(h.freeSince) >= h.lookEvery
-}
+// isReleased reports whether segments that were held at the last census are free now. Requires cleaner.working.
+func (s *Set) isReleased() bool { return s.cleaner.held.lookEvery != 0 && s.holder() == "" }
 
 // refusals is Stats.NoSpace of the log, and when the cleaner has first seen that value.
 type refusals struct {
@@ -94,7 +81,7 @@ func (s *Set) heldError() error {
 		return nil
 	}
 	if by := s.holder(); by != "" {
-		return fmt.Errorf("%w, and the log keeps its oldest segments for %s", wal.ErrNoSpace, by)
+		return fmt.Errorf("%w, and the log keeps its oldest segments for %s%s", wal.ErrNoSpace, by, inner.Of(s.log).HeldNote())
 	}
 	return nil
 }

@@ -70,7 +70,6 @@ func (s *Set) onDemand(ctx context.Context, work func(context.Context) error) er
 	if s.readOnly {
 		return wal.ErrReadOnly
 	}
-	inner.Of(s.log).EndGrace()
 	s.cleaner.used.Store(true)
 	s.cleaner.pace.forget() // this caller may be the only one
 	ctx, cancel := context.WithCancel(ctx)
@@ -108,9 +107,6 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 	refused := s.log.Stats().NoSpace // Err is nil while smaller appends fit
 	k.noteRefusals(refused)
 	full := refused != k.refused || errors.Is(s.log.Err(), wal.ErrNoSpace)
-	if full {
-		inner.Of(s.log).EndGrace()
-	}
 	released := s.isReleased()
 	if released {
 		if err := s.log.TruncateFront(max(k.held.cut, s.log.FirstLSN())); err != nil {

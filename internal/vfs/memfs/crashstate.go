@@ -231,7 +231,7 @@ func (im *image) dir(path string, e *entries) {
 
 // file returns a file after the crash.
 func (im *image) file(of *inode) *inode {
-	ino := newInode(&im.mem.disk)
+	ino := &inode{disk: &im.mem.disk, id: of.id}
 	if len(im.byFile[of]) == 0 {
 		ino.data, ino.sum = im.files[of].content()
 		ino.shared, ino.summed = true, true

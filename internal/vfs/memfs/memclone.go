@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 )
 
-// Clone returns a copy of the file system with the same names, links and contents. In the copy
+// Clone returns a copy of the file system with the same names, ids, links and contents. In the copy
 // nothing is open or locked, and there is no limit. The two share contents until one of them
 // changes them.
 func (m *Mem) Clone() *Mem {
@@ -38,7 +38,7 @@ func (ino *inode) clone(d *disk) *inode {
 	defer ino.mu.Unlock()
 	ino.shared = true
 	d.used += int64(len(ino.data))
-	c := newInode(d)
+	c := &inode{disk: d, id: ino.id}
 	c.blocks.held = int64(len(ino.data))
 	c.data, c.shared, c.sum, c.summed = ino.data, true, ino.sum, ino.summed
 	return c

@@ -21,7 +21,7 @@ var errNegative = errors.New("negative offset or size")
 type inode struct {
 	// Set at creation, then read-only.
 	disk *disk
-	id   uint64 // unique in the process
+	id   uint64 // unique in the process, except that a file keeps it in a clone and after a crash
 
 	// Under Mem.mu.
 	links, handles int
@@ -207,7 +207,7 @@ func (f *memFile) Stat() (vfs.Info, error) {
 	if f.closed {
 		return vfs.Info{}, vfs.PathError("stat", f.name, fs.ErrClosed)
 	}
-	return vfs.Info{Size: int64(len(f.ino.data)), Links: f.ino.links, ID: vfs.FileID{f.ino.id}}, nil
+	return vfs.Info{Size: int64(len(f.ino.data)), Links: f.ino.links, ID: vfs.FileID{1: f.ino.id}}, nil
 }
 
 // Acquire implements [vfs.File].

@@ -2,11 +2,13 @@ package chain
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/format/holdmark"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -17,62 +19,33 @@ type SegmentHold struct {
 	From     atomic.Uint64 // id of the oldest segment that it keeps
 	Name     string        // of the holder, for people
 	Since    time.Time
-	Exceeded atomic.Bool // the log has dropped segments, since they had more than most bytes
-	Lapsing  atomic.Bool // its holder is closed, so it ends soon
-	most     int64       // bytes; it keeps the newest segments that fit; 0: no limit
+	Exceeded atomic.Bool  // the log has dropped segments, since they had more than Most bytes
+	Most     atomic.Int64 // bytes; it keeps the newest segments that fit; 0: no limit
 }
+
+// NewSegmentHold returns a hold of all segments.
+func NewSegmentHold(name string) *SegmentHold { return &SegmentHold{Name: name, Since: time.Now()} }
 
 // SegmentHolds has the holds of a chain. It is safe for concurrent use.
 type SegmentHolds struct {
-	await *SegmentHold // set by Await, then read-only; may be nil
-
-	mu     sync.Mutex
-	list   []*SegmentHold // is replaced, and never changed
-	frozen bool
+	mu   sync.Mutex
+	list []*SegmentHold // is replaced, and never changed
 }
 
-// Await holds all segments until the first Add. It is called before the chain is used.
-func (hs *SegmentHolds) Await(name string) { hs.await = hs.add(name, 0) }
-
-// Add returns a SegmentHold of all segments, which holds at most that many bytes; 0: any number.
-func (hs *SegmentHolds) Add(name string, most int64) *SegmentHold {
-	h := hs.add(name, most)
-	hs.Remove(hs.await)
-	return h
-}
-
-func (hs *SegmentHolds) add(name string, most int64) *SegmentHold {
+// Add begins h, if it has not begun.
+func (hs *SegmentHolds) Add(h *SegmentHold) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	h := &SegmentHold{Name: name, Since: time.Now(), most: most}
-	hs.list = append(slices.Clip(hs.list), h)
-	return h
+	if !slices.Contains(hs.list, h) {
+		hs.list = append(slices.Clip(hs.list), h)
+	}
 }
 
 // Remove ends h, if it has not ended.
 func (hs *SegmentHolds) Remove(h *SegmentHold) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	if hs.frozen {
-		return
-	}
 	hs.list = slices.DeleteFunc(slices.Clone(hs.list), func(other *SegmentHold) bool { return other == h })
-}
-
-// RemoveLapsing ends the holds of closed holders at once. It is for an owner that needs the space now.
-func (hs *SegmentHolds) RemoveLapsing() {
-	for _, h := range hs.All() {
-		if h.Lapsing.Load() {
-			hs.Remove(h)
-		}
-	}
-}
-
-// Freeze lets no hold end any more. It is for a log that will close.
-func (hs *SegmentHolds) Freeze() {
-	hs.mu.Lock()
-	defer hs.mu.Unlock()
-	hs.frozen = true
 }
 
 // All returns the holds. The caller must not change the result.
@@ -91,14 +64,15 @@ func (hs *SegmentHolds) Oldest(l List, needed int) int {
 	return oldest
 }
 
-// oldest gives up old segments before new ones. After a restart, From is 0 until the holder knows how far its copy reaches,
+// oldest gives up old segments before new ones. At first, From is 0 until the holder knows how far its copy reaches,
 // and that copy most likely has the old ones.
 func (h *SegmentHold) oldest(l List, needed int) int {
 	from, size := l.From(h.From.Load()), int64(0)
-	for at := needed - 1; at >= from && h.most > 0; at-- {
+	most := h.Most.Load()
+	for at := needed - 1; at >= from && most > 0; at-- {
 		_ = l.Load(at) // the holder reports a segment that cannot be read
 		size += l[at].End.Load()
-		if size > h.most {
+		if size > most {
 			h.Exceeded.Store(true)
 			return at + 1
 		}
@@ -114,4 +88,39 @@ func (c *Chain) Spent() List {
 		return nil
 	}
 	return list[:at]
+}
+
+// HeldBytes returns the bytes of the segments that the chain has only for a SegmentHold. It does no I/O, so it leaves out
+// those that are not loaded.
+func (c *Chain) HeldBytes() (size int64) {
+	list, first := *c.List(), c.First.Load()
+	from := len(list)
+	for _, h := range c.Holds.All() {
+		from = min(from, list.From(h.From.Load()))
+	}
+	for at := from; at+1 < len(list); at++ {
+		if next := list[at+1]; next.loaded.Load() && next.Base() <= first {
+			size += list[at].End.Load()
+		}
+	}
+	return size
+}
+
+// LoadHeld loads the segments that the chain has only for h. The holder reports one that cannot be read.
+func (c *Chain) LoadHeld(h *SegmentHold) {
+	list := *c.List()
+	needed, _ := list.At(c.First.Load())
+	for at := list.From(h.From.Load()); at < needed; at++ {
+		_ = list.Load(at)
+	}
+}
+
+// HeldNote returns what the error for a full disk adds about HeldBytes, or "".
+func (c *Chain) HeldNote() string {
+	held := c.HeldBytes()
+	if held == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; the log keeps %d bytes that its archive lacks. Let the archiver upload them. To give up the archive, %s",
+		held, holdmark.HowToEnd)
 }

@@ -2,17 +2,21 @@
 // dropping records, the log writes the file HOLDS, for "walctl holds". It removes the file once no
 // hold keeps back what a TruncateFront was to drop. Nothing waits for that, the file is not synced,
 // and errors have no effect. The next Open removes a file that a crash has left.
+//
+// The hold of an archive also outlasts the process: see [Lasting].
 package holdsfile
 
 import (
 	"errors"
 	"io/fs"
+	"log/slog"
 	"math"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/format/holdmark"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
@@ -29,6 +33,8 @@ type File struct {
 	path       string // of dir
 	chain      *chain.Chain
 	line       *commit.Line
+	lasting    *Lasting
+	logger     *slog.Logger
 	background func(func())
 
 	asked atomic.Uint64 // the LSN of the TruncateFront that holds limited; 0: none, and there is no file
@@ -40,15 +46,16 @@ type File struct {
 	idle    sync.WaitGroup // of that goroutine
 
 	// Owned by the goroutine, and after it by Close.
-	wrote time.Time // when the file was written last; zero: there is none
+	wrote  time.Time // when the file was written last; zero: there is none
+	warned int64     // the held bytes in the last warning
 }
 
 // New returns the File of the log at path. background runs a function on a goroutine, and may be nil.
-func New(dir vfs.FS, path string, ch *chain.Chain, line *commit.Line, background func(func())) *File {
+func New(dir vfs.FS, path string, ch *chain.Chain, line *commit.Line, lasting *Lasting, logger *slog.Logger, background func(func())) *File {
 	if background == nil {
 		background = func(f func()) { go f() }
 	}
-	return &File{dir: dir, path: path, chain: ch, line: line, background: background}
+	return &File{dir: dir, path: path, chain: ch, line: line, lasting: lasting, logger: logger, background: background}
 }
 
 // Truncated notes that TruncateFront(to) has succeeded.
@@ -121,6 +128,7 @@ func (f *File) update() {
 		}
 	}
 	now.List = append(f.segmentHolds(), now.List...)
+	f.warnIfUnattended()
 	switch {
 	case len(now.List) == 0:
 		f.forget()
@@ -131,11 +139,26 @@ func (f *File) update() {
 	}
 }
 
-// segmentHolds describes the holds for which the log keeps segments that it does not need itself.
+// warnIfUnattended warns of space that nothing will free, and again each time that it has doubled.
+func (f *File) warnIfUnattended() {
+	held := f.chain.HeldBytes()
+	if held == 0 || !f.lasting.IsUnattended() {
+		f.warned = 0
+	} else if held >= 2*f.warned {
+		f.warned = held
+		f.logger.Warn("wal: the log keeps segments that its archive lacks, and no archiver runs. "+
+			"Start the archiver. To give up the archive, "+holdmark.HowToEnd, "bytes", held)
+	}
+}
+
+// segmentHolds describes the holds for which the log keeps segments that it does not need itself. It loads those segments, so
+// that HeldBytes of the chain counts them.
 func (f *File) segmentHolds() (list []segment.Hold) {
 	for _, h := range f.chain.Holds.All() {
 		spent := f.chain.Spent()
-		if at := spent.From(h.From.Load()); at < len(spent) && spent[at].LoadHead() == nil {
+		at := spent.From(h.From.Load())
+		f.chain.LoadHeld(h)
+		if at < len(spent) && spent[at].LoadHead() == nil {
 			list = append(list, segment.Hold{LSN: spent[at].Base(), Since: h.Since, Name: h.Name})
 		}
 	}
@@ -170,11 +193,12 @@ func (f *File) remove() {
 	}
 }
 
-// Close removes the file, since all holds end with Close.
+// Close removes the file, since only the mark of [Lasting] outlasts Close.
 func (f *File) Close() {
 	f.mu.Lock()
 	f.closed = true
 	f.mu.Unlock()
 	f.idle.Wait()
+	f.lasting.Close()
 	f.remove()
 }

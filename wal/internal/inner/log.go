@@ -35,10 +35,10 @@ type Log struct {
 	showsUnsynced bool
 
 	// If the log is read-only, these are zero.
-	line   *commit.Line
-	limits intake.Limits
-	holds  *holdsfile.File
-	owned  bool
+	line    *commit.Line
+	limits  intake.Limits
+	holds   *holdsfile.File
+	lasting *holdsfile.Lasting
 
 	whole wholeness
 }
@@ -53,16 +53,16 @@ type Parts struct {
 	Viewer        *viewer.Viewer
 	ShowsUnsynced bool
 
-	Line   *commit.Line
-	Limits intake.Limits
-	Holds  *holdsfile.File
-	Owned  bool // the log was opened with a grant
+	Line    *commit.Line
+	Limits  intake.Limits
+	Holds   *holdsfile.File
+	Lasting *holdsfile.Lasting
 }
 
 // New is for wal.Open.
 func New(p Parts) *Log {
 	return &Log{FS: p.FS, Dir: p.Dir, Codec: p.Codec, chain: p.Chain, viewer: p.Viewer, showsUnsynced: p.ShowsUnsynced,
-		line: p.Line, limits: p.Limits, holds: p.Holds, owned: p.Owned}
+		line: p.Line, limits: p.Limits, holds: p.Holds, lasting: p.Lasting}
 }
 
 // Of returns the Log of a wal.Log. It is the same for a handle from [owner.Lend], whose refusal does not hold here.

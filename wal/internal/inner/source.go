@@ -1,26 +1,29 @@
 package inner
 
 import (
-	"time"
+	"sync"
 
+	"github.com/tidemark/tidemark/internal/format/holdmark"
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
-	"github.com/tidemark/tidemark/wal/internal/chain"
 )
 
-// Source shows a log to one continuous copy: as segments with their bytes, where the public methods show records. Until
-// Close, a writable log drops no segment that the copy lacks, within the limit of NewSource. image.go has the methods that
-// read the log.
+// Source shows a log to one continuous copy: as segments with their bytes, where the public methods show records. A writable
+// log drops no segment that the copy lacks, within the limit of NewSource. It stores that hold as a mark, so the hold lasts
+// until [Log.EndCopy]. image.go has the methods that read the log.
 type Source struct {
 	*Log
-	hold *chain.SegmentHold
+	detach sync.Once
 }
 
-// SourceName names the hold of a Source in the file HOLDS.
-const SourceName = "archive"
-
-// NewSource returns a Source that holds all segments, but at most that many bytes which the log itself does not need; 0: any
-// number. It takes over from Options.AwaitArchive.
-func (l *Log) NewSource(most int64) *Source { return &Source{l, l.chain.Holds.Add(SourceName, most)} }
+// NewSource returns a Source that holds at most that many bytes which the log itself does not need; 0: any number. It takes
+// over from Options.AwaitArchive. The caller then calls StoreMark.
+func (l *Log) NewSource(most int64) *Source {
+	if !l.IsReadOnly() {
+		l.lasting.Attach(most)
+	}
+	return &Source{Log: l}
+}
 
 // Bounds is wal.Log.Bounds, but never calls the file system.
 func (s *Source) Bounds() (first, last segment.LSN) { return s.chain.Bounds() }
@@ -50,44 +53,85 @@ func (s *Source) Behind(id uint64, length int64) (n int64) {
 }
 
 // Exceeded reports whether the log has dropped held segments because of the limit of NewSource, since ForgetExcess.
-func (s *Source) Exceeded() bool { return s.hold.Exceeded.Load() }
+func (s *Source) Exceeded() bool { return !s.IsReadOnly() && s.lasting.Hold().Exceeded.Load() }
 
 // ForgetExcess is for a copy that has joined the log again.
-func (s *Source) ForgetExcess() { s.hold.Exceeded.Store(false) }
+func (s *Source) ForgetExcess() {
+	if !s.IsReadOnly() {
+		s.lasting.Hold().Exceeded.Store(false)
+	}
+}
 
-// Release says that the copy has all segments before the one with that id. If the log has only held them, it drops them now.
-func (s *Source) Release(id uint64) error {
-	s.hold.From.Store(id)
+// Mark returns the mark of the log, or the zero one. A read-only log looks at its directory.
+func (s *Source) Mark() (m holdmark.Mark, err error) {
+	if s.IsReadOnly() {
+		m, _, err = holdmark.Read(s.FS, s.Dir)
+		return m, err
+	}
+	m, _ = s.lasting.Marks()
+	return m, nil
+}
+
+// Bind names the copy in the mark, and raises its version above that one. It returns false if the mark names another copy,
+// or the log is read-only.
+func (s *Source) Bind(id string, above uint64) bool {
+	return !s.IsReadOnly() && s.lasting.Bind(id, above)
+}
+
+// Refused takes back a mark that names no copy yet. The hold then ends with Close.
+func (s *Source) Refused() {
+	if !s.IsReadOnly() {
+		s.lasting.Refused()
+	}
+}
+
+// StoreMark makes the changes of the mark durable. It returns the durable mark, also after an error. It requires a writable log.
+func (s *Source) StoreMark() (holdmark.Mark, error) {
+	err := s.lasting.Store()
+	if vfs.IsNoSpace(err) {
+		err = s.WithRoom(s.lasting.Store)
+	}
+	_, stored := s.lasting.Marks()
+	return stored, err
+}
+
+// Release says that the copy with that id has all segments before from. If the log has only held them, it drops them now.
+func (s *Source) Release(id string, from uint64) error {
 	if s.IsReadOnly() {
 		return nil
 	}
-	if spent := s.chain.Spent(); len(spent) == 0 || spent[0].ID >= id {
+	s.lasting.Advance(id, from)
+	if spent := s.chain.Spent(); len(spent) == 0 || spent[0].ID >= from {
 		return nil
 	}
-	defer s.holds.Released()
-	return s.line.Upkeep().Sweep()
+	return s.sweep()
 }
 
-// Close lets the log drop the segments that the copy lacks. An owner truncates its log by itself, also while it closes. So
-// for such a log the hold lasts for the time of grace: see [Log.EndGrace] and [Log.ProlongGrace].
-func (s *Source) Close(grace time.Duration) {
-	if !s.owned {
-		s.endHold()
-		return
-	}
-	s.hold.Lapsing.Store(true)
-	first := s.chain.First.Load()
-	time.AfterFunc(grace, func() {
-		s.endHold()
-		if s.chain.First.Load() != first { // completes the truncations of that time
-			_ = s.line.Upkeep().Sweep() // the log may be closed; otherwise its next truncation tries again
-		}
-	})
+func (l *Log) sweep() error {
+	defer l.holds.Released()
+	return l.line.Upkeep().Sweep()
 }
 
-func (s *Source) endHold() {
-	s.chain.Holds.Remove(s.hold)
+// Close says that the copier has ended. A marked log keeps its hold. Close does not wait for the disk.
+func (s *Source) Close() {
 	if !s.IsReadOnly() {
+		s.detach.Do(s.lasting.Detach)
 		s.holds.Released()
 	}
+}
+
+// HasCopy reports whether the log keeps the segments that a continuous copy lacks.
+func (l *Log) HasCopy() bool { return len(l.chain.Holds.All()) > 0 }
+
+// HeldNote returns what the error for a full disk adds about the segments that a continuous copy lacks, or "". It does no I/O.
+func (l *Log) HeldNote() string { return l.chain.HeldNote() }
+
+// EndCopy durably ends the hold of a [Source], and drops the segments that only that has needed. It refuses while a Source
+// is open. It requires a writable log.
+func (l *Log) EndCopy() error {
+	err := l.lasting.End()
+	if err != nil {
+		return err
+	}
+	return l.sweep()
 }

@@ -62,14 +62,6 @@ func (l *Log) AwaitsCopy() bool {
 	return len(spent) > 0 && slices.ContainsFunc(l.chain.Holds.All(), func(h *chain.SegmentHold) bool { return h.From.Load() <= spent[0].ID })
 }
 
-// EndGrace lets the next truncation drop the segments that only a closed [Source] holds. It is for an owner that needs the
-// space now.
-func (l *Log) EndGrace() { l.chain.Holds.RemoveLapsing() }
-
-// ProlongGrace lets each [Source] hold its segments as long as the log is open. It is for an owner that begins to close, and
-// may take longer than the grace.
-func (l *Log) ProlongGrace() { l.chain.Holds.Freeze() }
-
 // Size is the size of the records from one LSN on.
 type Size struct {
 	Bytes   int64 // without the heads and seals of the segments

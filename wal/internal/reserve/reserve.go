@@ -178,3 +178,6 @@ func extend(f vfs.File, had, size int64) error {
 	}
 	return f.Truncate(size)
 }
+
+// HeldNote is that of the log.
+func (r *File) HeldNote() string { return r.log.HeldNote() }

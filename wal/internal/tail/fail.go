@@ -37,7 +37,7 @@ func (t *Tail) classify(err error) error {
 		t.failed = err
 		return err
 	case vfs.IsFull(err):
-		return fmt.Errorf("%w: %w", ErrNoSpace, err)
+		return fmt.Errorf("%w: %w%s", ErrNoSpace, err, t.chain.HeldNote())
 	}
 	return fmt.Errorf("%w: %w", ErrNotReady, err)
 }

@@ -75,7 +75,10 @@ func drive(ctx context.Context, archiver *archive.Archiver, o UploadOptions) err
 	if err == nil && !o.Follow {
 		err = archiver.Prune(ctx)
 	}
-	if err != nil || !o.Follow {
+	if err == nil && !o.Follow {
+		return archiver.Close(ctx) // it ends the claim, so the next writer need not wait
+	}
+	if err != nil {
 		now, cancel := context.WithCancel(ctx)
 		cancel() // Close would upload once more
 		_ = archiver.Close(now)

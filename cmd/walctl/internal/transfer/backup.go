@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/repair"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/format/holdmark"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/raftfile"
 	"github.com/tidemark/tidemark/internal/format/streamop"
@@ -129,7 +130,7 @@ func (b *backup) nameLeftOut(last segment.LSN, meta []byte) {
 	_, isNode := raftfile.Named(meta)
 	for _, name := range plan.Report.Strays {
 		isSnapshot := isNode && raftfile.IsName(strings.TrimSuffix(name, segment.TempExt))
-		if isSnapshot || kind.IsGuard(name) || name == "lost+found" || strings.HasPrefix(name, repair.SavedPrefix) {
+		if isSnapshot || kind.IsGuard(name) || holdmark.IsName(name) || name == "lost+found" || strings.HasPrefix(name, repair.SavedPrefix) {
 			continue
 		}
 		b.warn("%s is not part of the log, and was not copied", filepath.Join(b.log.Path, name))

@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/draft"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/format/holdmark"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/raftfile"
 	"github.com/tidemark/tidemark/internal/format/restoremark"
@@ -54,7 +55,7 @@ func (v *Result) noteOthers(n *Notes) error {
 	}
 	isKnown := func(name string) bool {
 		isSet := v.Set != nil || v.unchecked != nil
-		return restoremark.IsName(name) || kind.IsGuard(name) || raftfile.IsName(name) || isSet && raftfile.IsGroupName(name)
+		return restoremark.IsName(name) || kind.IsGuard(name) || holdmark.IsName(name) || raftfile.IsName(name) || isSet && raftfile.IsGroupName(name)
 	}
 	if strays := slices.DeleteFunc(slices.Clone(v.Plan.Report.Strays), isKnown); len(strays) > 0 {
 		n.addf("Not part of the log: %s", strings.Join(strays, " "))

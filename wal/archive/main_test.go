@@ -3,10 +3,11 @@ package archive
 import (
 	"testing"
 
+	"github.com/tidemark/tidemark/internal/testkit/child"
 	"github.com/tidemark/tidemark/internal/testkit/testheap"
 )
 
 func TestMain(m *testing.M) {
 	testheap.Pad(16 << 20)
-	m.Run()
+	child.Main(m, archiveUntilKilled)
 }
