@@ -305,25 +305,7 @@ func (m *mender) bits() {
 
 // bitsIn looks for a flipped bit at each place of f that does not verify.
 func (m *mender) bitsIn(f *damagedFile) error {
-	var s segment.Scanner
-	for s.Start(&f.File, f.limit(f.pin)); ; {
-		if s.Next() != segment.StepEnd {
-			continue
-		}
-		if stop := s.Stop(); stop.Kind == segment.StopInvalid && !s.AtLimit() && !s.Blank() {
-			flip, ok, err := s.FindFlip(m.flips)
-			if err != nil {
-				return err
-			}
-			if ok {
-				m.flip(f, flip, reasonOf(stop.Err))
-				continue
-			}
-		}
-		if !s.Resume() {
-			return nil
-		}
-	}
+	return f.FindFlips(f.limit(f.pin), m.flips, func(flip segment.Flip, damage error) { m.flip(f, flip, reasonOf(damage)) })
 }
 
 // reasonOf returns the reason of a CorruptError.

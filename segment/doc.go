@@ -38,6 +38,7 @@
 //	*.quarantined             a segment that a recovery has set aside; never read
 //	10000000000000000000      an empty directory and a text: they keep tidwall/wal out of a log
 //	10000000000000000000.END  of adapter/tidwall, and mean nothing to readers
+//	*.damaged*.quarantined    the damaged bytes of a segment, at their offsets; the rest may be holes
 //
 // A name that begins with a dot never belongs to the log. Readers refuse a log with any other
 // name in *.seg that is not the name of a segment.

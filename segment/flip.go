@@ -73,6 +73,30 @@ func (s *Scanner) FindFlip(limit int64) (f Flip, ok bool, err error) {
 	return f, true, nil
 }
 
+// FindFlips scans f up to end, and calls [Scanner.FindFlip] at each place that does not verify. found gets each flipped bit,
+// and the damage that it explains. FindFlips writes nothing. The error is that of the file.
+func (f *File) FindFlips(end, limit int64, found func(flip Flip, damage error)) error {
+	var s Scanner
+	for s.Start(f, end); ; {
+		if s.Next() != StepEnd {
+			continue
+		}
+		if stop := s.Stop(); stop.Kind == StopInvalid && !s.AtLimit() && !s.Blank() {
+			flip, ok, err := s.FindFlip(limit)
+			if err != nil {
+				return err
+			}
+			if ok {
+				found(flip, stop.Err)
+				continue
+			}
+		}
+		if !s.Resume() {
+			return s.readError()
+		}
+	}
+}
+
 // correct flips f back in the scan's view of the file. It returns false, and leaves the view as it
 // was, if the scan gets no further then.
 func (s *Scanner) correct(f Flip) (ok bool, err error) {

@@ -15,6 +15,7 @@ const (
 	Ext             = ".seg"
 	TempExt         = ".tmp"
 	QuarantinedExt  = ".quarantined"
+	DamagedMark     = ".damaged" // follows the name of a segment in that of a quarantined file with its damaged bytes
 	nameDigits      = 16
 	maxSegmentBytes = int64(1) << 35 // offsets in an index are u32 in units of 8
 )

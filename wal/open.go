@@ -206,6 +206,7 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 		l.holds.Truncated(l.chain.First.Load()) // reports the segments that earlier runs have kept
 	}
 	logRecovery(l.logger, plan)
+	l.mendDamage(o, plan)
 	l.hooks.recovered(l.report)
 	l.scrub = &scrubber{rate: o.ScrubRate}
 	l.scrub.start(l)

@@ -187,6 +187,9 @@ type Options struct {
 	// Package recovery lists the damage that Open still refuses. An older meta is also in force if a bad
 	// sector hides the newest one.
 	//
+	// A read in a writable log first repairs a flipped bit, in a record of up to 64 KiB. If that fails, it
+	// keeps the damaged bytes in a file named *.quarantined, which stays until you delete it.
+	//
 	// Reset and truncations at the back return errors.ErrUnsupported, since damage could undo them.
 	PassDamage bool
 

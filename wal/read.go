@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"github.com/tidemark/tidemark/internal/format/codec"
+	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 )
@@ -23,8 +25,15 @@ func (l *Log) Read(lsn LSN, dst []byte) ([]byte, error) {
 	for {
 		epoch := l.chain.Rewinds.Now()
 		data, err := l.read(lsn, dst)
-		if l.chain.Rewinds.Is(epoch) {
+		if !l.chain.Rewinds.Is(epoch) {
+			continue
+		}
+		damage, isDamage := err.(*CorruptError)
+		if !isDamage {
 			return data, err
+		}
+		if err := l.chain.Mend(lsn, damage); err != nil {
+			return dst, err
 		}
 	}
 }
@@ -180,4 +189,21 @@ func (l *Log) isElsewhere(path string, tries int) bool {
 		return tries < rereads && l.viewer.Reopen()
 	}
 	return !slices.ContainsFunc(*l.chain.List(), func(s *chain.Segment) bool { return s.Path == path })
+}
+
+// mendDamage makes reads repair damage or keep it aside, if the owner of the log would give up the records. walctl must
+// see the log as it is.
+func (l *Log) mendDamage(o Options, plan *recovery.Plan) {
+	granted := owner.Granted(&o)
+	if granted&owner.Tool != 0 || !o.PassDamage && granted&owner.Sets == 0 {
+		return
+	}
+	l.chain.MendDamage(l.logger)
+	if !plan.Report.EndUnknown || plan.Last == nil {
+		return
+	}
+	if err := l.chain.KeepEnd(plan.Last.ID); err != nil {
+		l.logger.Error("wal: the damaged end of the log cannot be kept aside. To save it, copy the file now",
+			"path", segment.Path(l.dir, plan.Last.ID), "err", err)
+	}
 }

@@ -125,7 +125,8 @@ func (r *Reader) Next() bool {
 		if r.at == nil {
 			r.err = r.log.chain.KnownDamage(r.next)
 			if r.err != nil {
-				return false
+				r.mend()
+				continue
 			}
 			var err error
 			if step, err = r.enter(); err != nil {
@@ -145,7 +146,8 @@ func (r *Reader) Next() bool {
 			if f.Codec != 0 || r.log.codec != nil {
 				data, r.err = r.decode(f)
 				if r.err != nil {
-					return false
+					r.mend()
+					continue
 				}
 			}
 			r.hinted = false
@@ -343,6 +345,16 @@ func (r *Reader) retry(err error) {
 		r.err = r.log.chain.Explain(err, r.next)
 	case r.log.isClosed():
 		r.err = ErrClosed
+	}
+	r.mend()
+}
+
+// mend revives a reader that has ended at a damaged record, if the log may have repaired it.
+func (r *Reader) mend() {
+	if damage, ok := r.err.(*CorruptError); ok && damage.Next > r.next {
+		r.err = r.log.chain.Mend(r.next, damage)
+		r.at = nil
+		r.spent = nil
 	}
 }
 

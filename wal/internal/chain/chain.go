@@ -45,6 +45,7 @@ type Chain struct {
 
 	Indexes Indexes
 	surveys surveys
+	mender  mender
 	Sectors Sectors
 	Holds   SegmentHolds
 }

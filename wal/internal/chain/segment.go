@@ -50,6 +50,10 @@ type Segment struct {
 		unread chan struct{} // with gone: closed once nobody uses file
 	}
 
+	// Under mender.mu. Any goroutine may load right.
+	right atomic.Pointer[[]rightByte] // replaces the bytes with a flipped bit in each read; nil: there are none
+	kept  []gap                       // the damaged records that are kept aside
+
 	// Under Indexes.mu.
 	indexed   *list.Element // its place in Indexes.list; nil: none
 	indexSize int64         // its bytes in Indexes.bytes
@@ -152,6 +156,7 @@ func (s *Segment) ReadAt(p []byte, off int64) (int, error) {
 	if err != nil && vfs.IsUnreadable(err) {
 		s.Suspect.Store(true)
 	}
+	s.correct(p[:n], off)
 	return n, err
 }
 

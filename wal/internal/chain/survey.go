@@ -88,6 +88,12 @@ func (all *surveys) add(key surveyKey, v *Survey) {
 	all.bytes += v.Index.Size() + gapSize*int64(len(v.gaps)) + fixedSize
 }
 
+func (all *surveys) forget(key surveyKey) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	delete(all.byKey, key)
+}
+
 // LastSurvey returns the newest survey of a loaded segment, or nil. The file may have changed since.
 func (s *Segment) LastSurvey() *Survey {
 	all := &s.chain.surveys
