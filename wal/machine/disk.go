@@ -236,11 +236,13 @@ func (d *disk) saveAll(machines []*core) {
 		m.dropSurplus()
 	}
 	d.reclaim()
+	resume := d.log.SuspendRaise() // the reserve does not cover a set's room for moves, which another program may have taken
 	for _, m := range machines {
 		if m.canFreeSpace() {
 			m.saveForRelief()
 		}
 	}
+	resume()
 	d.reclaim()
 }
 

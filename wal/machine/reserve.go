@@ -26,7 +26,7 @@ const (
 )
 
 func newSaveRoom(log *inner.Log, o *Options) *saveRoom {
-	return &saveRoom{File: reserve.New(log, o.Log.KeepFree), keepFree: o.Log.KeepFree, swell: swellOf(o)}
+	return &saveRoom{File: reserve.New(log), keepFree: o.Log.KeepFree, swell: swellOf(o)}
 }
 
 // swellOf returns saveRoom.swell. With small segments or chunks, the headers may take more than the data.

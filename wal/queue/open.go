@@ -43,7 +43,7 @@ func open(dir string, o Options) (*Queue, error) {
 	q.logger = cmp.Or(o.Log.Logger, slog.Default()).With("queue", cmp.Or(o.Log.Name, dir))
 	q.close = sync.OnceValue(q.shutDown)
 	q.saving.Mutex = chansync.NewMutex()
-	q.saving.reserve = reserve.New(q.inner, o.Log.KeepFree)
+	q.saving.reserve = reserve.New(q.inner)
 	if err := q.load(); err != nil {
 		_ = log.Close() // err is the one to report
 		return nil, err

@@ -13,12 +13,14 @@ type census struct {
 	segments []segmentUse
 	live     int64 // bytes: table.liveBytes
 	index    int64 // bytes: table.indexBytes
+	journal  int64 // bytes of ops that the next index must recap
 	start    LSN   // of the set: to drop this position takes a new index
 }
 
 type segmentUse struct {
 	first      LSN
 	size, live int64 // bytes
+	records    int64 // live ones
 }
 
 func newCensus(list []wal.SegmentInfo) census {
@@ -98,19 +100,50 @@ func (c *census) stage(from, to int) int {
 	return n
 }
 
-// affordable returns the number of segments, up to most, that gains the most space if the set may
-// write budget bytes for it. It returns 0 if none gains any.
-func (c *census) affordable(budget int64, most int) (n int) {
-	var freed, moved, best int64
-	for i := range most {
-		freed, moved = freed+c.segments[i].size, moved+c.segments[i].live
-		cost := moved + moved/4 // with their recaps
-		if i == c.old() || c.segments[i+1].first > c.start {
-			cost += c.index + wal.MinSegmentSize
+// A relief drops the oldest segments on a full disk, in rounds. Each round moves the live records of some segments, and
+// drops these. The next round has their space. So the set needs room for one segment at a time, however far away the
+// dead ones are.
+type relief struct {
+	segments int   // that all rounds drop; 0: no relief gains space
+	round    int   // of them, in the first round
+	room     int64 // bytes that the rounds need at the beginning
+}
+
+// planRelief returns the relief of up to most segments that gains the most space, and needs at most room bytes. Its first
+// round takes at most roundBytes, or has one segment. The moves come in steps of that many bytes.
+func (c *census) planRelief(most int, room, roundBytes, step int64) (best relief) {
+	var r relief
+	var freed, spent, records, bestGain int64
+	indexed := false
+	for i, s := range c.segments[:most] {
+		moved := min(s.live, s.size) + grownByMove*s.records
+		spent += moved + moved*stepBytes/step
+		records += s.records
+		if !indexed && (i == c.old() || c.segments[i+1].first > c.start) {
+			spent += c.index*5/4 + c.journal + recapOfMove*records + wal.MinSegmentSize
+			indexed = true
 		}
-		if gain := freed - 2*cost; cost <= budget && gain > best {
-			n, best = i+1, gain
+		r.segments++
+		if spent <= max(0, roundBytes) || r.round == 0 {
+			r.round++
+		}
+		if spent > 0 {
+			r.room = max(r.room, spent+wal.MinSegmentSize-freed)
+		}
+		if r.room > max(0, room) {
+			break
+		}
+		freed += s.size
+		if gain := freed - spent*5/4; gain > bestGain {
+			best, bestGain = r, gain
 		}
 	}
-	return n
+	return best
 }
+
+// About how many bytes a relief writes, besides the records.
+const (
+	grownByMove = 4       // a move has the old position
+	recapOfMove = 8       // in the next recap
+	stepBytes   = 4 << 10 // each step may begin a segment
+)

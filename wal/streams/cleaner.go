@@ -30,6 +30,9 @@ type cleaner struct {
 
 	pace pace
 
+	indexRoom atomic.Int64 // bytes that a relief needs for its index and its recaps
+	capacity  atomic.Int64 // bytes of the log and of the free space, at the log's last look; 0: plenty, or not known
+
 	refusals atomic.Pointer[refusals] // for Stats; nil before the first
 
 	// The goroutine that holds working may do this work, and owns the fields below.
@@ -41,6 +44,8 @@ type cleaner struct {
 	wasFull bool          // the disk was full then, so the set has dropped all that it could
 	givesUp bool          // a caller waits for the work, and accepts the loss of the records in bad sectors
 	held    held
+
+	reliefStep int64 // bytes of a step of moves, in the space that the set keeps free
 }
 
 // due says at which values of the table's counters the cleaner has work.
@@ -187,6 +192,7 @@ func (s *Set) work(ctx context.Context) error {
 		s.leaveSync(p)
 		s.settle(p)
 	}
+	s.noteIndexRoom()
 	if err := s.reclaimIfDue(ctx); err != nil {
 		return errors.Join(err, s.recapIfDue(ctx, false))
 	}

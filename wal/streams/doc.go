@@ -89,6 +89,7 @@
 //	cleaner.go   the background work: recap.go, index.go and reclaim.go
 //	pace.go     lets that work share the syncs of busy callers
 //	census.go   chooses the segments to drop; move.go copies their live records
+//	relief.go   frees a full disk, and keeps the room for that
 //	givenup.go  the damaged records that could not be moved
 //	restored.go marks the raft nodes in a copy
 //	stuck.go    the records that cannot be read now, and hold the log

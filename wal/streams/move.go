@@ -125,7 +125,10 @@ func (m *mover) pace() {
 	s.lock()
 	defer s.mu.Unlock()
 	step := min(leastStep, s.sizes.segment/4)
-	if m.step > 0 {
+	switch {
+	case m.kept:
+		step = max(step, s.cleaner.reliefStep)
+	case m.step > 0:
 		step = min(max(step, 2*(s.mu.written-m.written)), mostStep)
 	}
 	m.step, m.written = step, s.mu.written

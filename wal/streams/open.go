@@ -22,9 +22,9 @@ type Options struct {
 	// Open refuses FirstLSN, ExpectLSN and CoveredLSN, since each stream has its own LSNs. It ignores
 	// VisibleMeta: a Codec encrypts the names and the metas of all streams.
 	//
-	// KeepFree is the number of bytes that let the set recover from a full disk. The set copies at most
-	// half as many there to drop a segment. The default is 1/16 of SegmentSize, and at least 64 KiB. A
-	// negative value keeps nothing free.
+	// KeepFree is the least number of bytes that appends leave free, for truncations and metas. The default
+	// is 1/16 of SegmentSize, and at least 64 KiB. The set raises it by itself, so that it can move the records
+	// of its largest segment. A negative value keeps nothing free, and a full disk may then stay full.
 	Log wal.Options
 
 	// AcceptLoss lets Open go on if it can read no copy of a change. Any stream may then lack
@@ -172,6 +172,7 @@ func (s *Set) begin() error {
 		s.logger.Error("streams: changes are lost: any stream may lack records, or have truncated ones", "changes", l.lost)
 	}
 	_ = s.declareGivenUp(context.Background()) // the background work tries again
+	s.keepRoom()
 	s.cleaner.start(s)
 	return nil
 }

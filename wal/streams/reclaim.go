@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/inner"
 )
@@ -27,11 +26,11 @@ func (s *Set) Reclaim(ctx context.Context) error {
 		if err := s.log.Rotate(); err != nil && !errors.Is(err, wal.ErrNoSpace) { // the older segments can still go
 			return err
 		}
-		if err := s.relieve(ctx); err != nil {
-			return err
+		drop := func() error {
+			c := s.takeCensus()
+			return s.dropSegments(ctx, &c, max(c.dead(), c.toLeave(c.live/8)), false)
 		}
-		c := s.takeCensus()
-		if err := s.dropSegments(ctx, &c, max(c.dead(), c.toLeave(c.live/8)), false); err != nil {
+		if err := s.withRelief(ctx, drop); err != nil {
 			return err
 		}
 		_, err := s.oldestStuck()
@@ -132,7 +131,7 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 		}
 	}
 	c := s.takeCensus()
-	n, segment := c.dead(), s.sizes.segment
+	n, segment := c.dead(), s.worthMoves()
 	padded := c.padded(segment / smallSegments)
 	switch {
 	case full:
@@ -141,43 +140,11 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 		n = max(n, padded.toLeave(max(c.live/2, segment*3/4)))
 	}
 	if err := s.dropSegments(ctx, &c, n, false); err != nil {
-		return err
+		return s.withRemedy(err)
 	}
 	k.census, k.wasFull = dropped, full
 	k.refused = refused
 	s.noteHeld()
-	return nil
-}
-
-// relieve drops the segments that the space of KeepFree can pay for. Each round gains more than it
-// takes, so that space is there again for the next truncation.
-func (s *Set) relieve(ctx context.Context) error {
-	for rotated, end := false, s.log.LastLSN(); s.log.FirstLSN() <= end; {
-		if inner.Of(s.log).GainAt(s.log.FirstLSN()).Released {
-			if err := s.log.Reclaim(ctx); err != nil && !errors.Is(err, wal.ErrNoSpace) { // it has freed what it could
-				return err
-			}
-		}
-		c := s.takeCensus()
-		if c.keepsBelow(s.log.FirstLSN()) { // an archive lacks them, so a move would gain nothing
-			return nil
-		}
-		budget := s.sizes.keepFree / 2
-		budget -= budget / s.sizes.segment * segment.HeaderSize // each new segment has one
-		n := c.affordable(budget, c.old())
-		if n == 0 && !rotated && c.affordable(budget, len(c.segments)) > 0 {
-			if rotated = true; s.log.Rotate() == nil {
-				continue
-			}
-		}
-		if n == 0 {
-			return nil
-		}
-		first := s.log.FirstLSN()
-		if err := s.dropSegments(ctx, &c, n, true); err != nil || s.log.FirstLSN() == first { // a hold keeps them
-			return err
-		}
-	}
 	return nil
 }
 
@@ -188,6 +155,7 @@ func (s *Set) takeCensus() census {
 	s.lock()
 	all, perOp := s.mu.all, s.mu.perOp()
 	c.live, c.index, c.start = s.mu.liveBytes(), s.mu.indexBytes(), s.cleaner.root.Start
+	c.journal = int64(s.journal.applied)
 	for c.old() > 0 && c.segments[c.old()].first > s.mu.applied+1 { // the table does not know all records before it
 		c.segments = c.segments[:c.old()]
 	}
@@ -201,6 +169,7 @@ func (s *Set) takeCensus() census {
 			if p.Pos >= first {
 				at = c.find(p.Pos, at)
 				c.segments[at].live += int64(p.Size) + perOp
+				c.segments[at].records++
 			}
 		}
 	}

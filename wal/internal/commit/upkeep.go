@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/internal/supply"
 	"github.com/tidemark/tidemark/wal/internal/tail"
 )
 
@@ -102,3 +103,15 @@ func (u Upkeep) AwaitRemovals(ctx context.Context) error { return u.line.supply.
 func (u Upkeep) WithRoom(f func() error) error {
 	return u.line.lead(func(*tail.Tail) error { return u.line.supply.WithRoom(f) })
 }
+
+// Room is [supply.Supply.Room]. Appends wait meanwhile.
+func (u Upkeep) Room() (room supply.Room, err error) {
+	failed := u.line.lead(func(t *tail.Tail) error {
+		room, err = t.Room()
+		return nil
+	})
+	return room, cmp.Or(failed, err)
+}
+
+// Supply returns the supply, for its methods that need no lead.
+func (u Upkeep) Supply() *supply.Supply { return u.line.supply }

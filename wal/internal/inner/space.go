@@ -8,7 +8,7 @@ import (
 )
 
 // This file answers the owner of a log about space. The owner decides which records it needs, and when space is worth some
-// syncs. The log decides about the files. Reclaim, GainAt and WithRoom require a writable log.
+// syncs. The log decides about the files. The methods that free space or keep it free require a writable log.
 
 // Reclaim is wal.Log.Reclaim, but does not wait until the files are deleted. An append that needs their space does.
 // The owner needs no record before first. If a hold keeps such records in the newest segment, Reclaim still ends that.
@@ -83,3 +83,34 @@ func (l *Log) SizeFrom(lsn segment.LSN) (s Size, err error) {
 // WithRoom calls f, which needs space beside the log. If the disk is full, WithRoom deletes the files that the log has dropped
 // or would reuse, and calls f again. Appends wait meanwhile. If the log has ended, WithRoom returns that without a call.
 func (l *Log) WithRoom(f func() error) error { return l.line.Upkeep().WithRoom(f) }
+
+// Room returns the bytes that the log can still write, with the space that it keeps free: in all, and in one append. It first
+// deletes the files that the log has dropped, and appends wait meanwhile. If the free space is not known, the error is
+// errors.ErrUnsupported.
+func (l *Log) Room() (total, atOnce int64, err error) {
+	room, err := l.line.Upkeep().Room()
+	return room.Active + room.Next, max(room.Active, room.Next), err
+}
+
+// RaiseKeepFree makes records leave need(free) bytes of the disk free, if that is more than a positive Options.KeepFree. The
+// log asks at each new segment, after each MiB, and before it refuses an append. need may call only SegmentBytes.
+func (l *Log) RaiseKeepFree(need func(free int64) int64) {
+	l.line.Upkeep().Supply().RaiseKeepFree(need)
+}
+
+// SuspendRaise undoes RaiseKeepFree until the call of resume. It is for appends that let the owner free space.
+func (l *Log) SuspendRaise() (resume func()) { return l.line.Upkeep().Supply().SuspendRaise() }
+
+// KeepFreeAt returns the bytes that records must leave free, on a disk with so many free bytes.
+func (l *Log) KeepFreeAt(free int64) int64 { return l.line.Upkeep().Supply().KeepFreeAt(free) }
+
+// SegmentBytes returns the bytes in the largest segment, and in all. It takes no lock and reads no file, so it leaves out the
+// segments that nothing has read since Open.
+func (l *Log) SegmentBytes() (largest, total int64) {
+	for _, s := range *l.chain.List() {
+		end := s.End.Load()
+		largest = max(largest, end)
+		total += end
+	}
+	return largest, total
+}

@@ -19,9 +19,8 @@ import (
 // File is a file without data in the log's directory. Unlike the space of KeepFree, no other program can take its space.
 // It is for one goroutine at a time, except for Size.
 type File struct {
-	log      *inner.Log
-	path     string
-	keepFree int64
+	log  *inner.Log
+	path string
 
 	renewed bool // this process has allocated the file. An older one may share its blocks with a copy
 	inPlace bool // the file system is known not to copy on write
@@ -34,9 +33,9 @@ const (
 	pollEvery    = 20 * time.Millisecond
 )
 
-// New returns the reserve of a log with that option KeepFree. It changes nothing.
-func New(log *inner.Log, keepFree int64) *File {
-	r := &File{log: log, path: filepath.Join(log.Dir, segment.ReserveName), keepFree: keepFree}
+// New returns the reserve of a log. It changes nothing.
+func New(log *inner.Log) *File {
+	r := &File{log: log, path: filepath.Join(log.Dir, segment.ReserveName)}
 	if f, err := r.log.FS.Open(r.path, vfs.ReadOnly); err == nil {
 		defer f.Close()     // it has no data
 		info, _ := f.Stat() // without a size, the owner makes the file anew
@@ -59,7 +58,7 @@ func (r *File) Lacks(bytes int64) bool {
 
 // Fill makes the file hold that size. It keeps the file of an earlier process only if the disk has no room for a new one.
 func (r *File) Fill(size int64) error {
-	if r.size.Load() >= size && (r.renewed || r.Lacks(size+r.keepFree+appendRoom)) {
+	if r.size.Load() >= size && (r.renewed || r.Lacks(size+r.log.KeepFreeAt(size)+appendRoom)) {
 		return nil
 	}
 	return r.Resize(size)
@@ -96,7 +95,8 @@ func (r *File) Take(size int64) error {
 func (r *File) TakeAllBut(bytes, most int64) {
 	var size int64
 	if space, err := vfs.SpaceOf(r.log.FS, r.log.Dir); err == nil {
-		size = r.size.Load() + space.Free - r.keepFree - appendRoom - bytes
+		all := r.size.Load() + space.Free
+		size = all - r.log.KeepFreeAt(all) - appendRoom - bytes
 	}
 	size = min(max(0, size), most)
 	if size < r.size.Load() && !r.inPlace {
@@ -149,8 +149,9 @@ func (r *File) grow(f vfs.File, size int64) error {
 	if size == had {
 		return nil
 	}
-	want := size - had + r.keepFree + appendRoom
-	if space, err := vfs.SpaceOf(r.log.FS, r.log.Dir); err == nil && space.Free < want {
+	space, err := vfs.SpaceOf(r.log.FS, r.log.Dir)
+	want := size - had + r.log.KeepFreeAt(max(0, space.Free-size+had)) + appendRoom
+	if err == nil && space.Free < want {
 		return fmt.Errorf("%s: the disk has %d bytes free, want %d: %w", r.path, space.Free, want, syscall.ENOSPC)
 	}
 	for at := had; at < size; {

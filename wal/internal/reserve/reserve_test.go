@@ -83,7 +83,7 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-func (s *site) open() *reserve.File { return reserve.New(&s.log, 0) }
+func (s *site) open() *reserve.File { return reserve.New(&s.log) }
 
 func TestSizeShowsTheSpaceOnBtrfs(t *testing.T) {
 	s := newSite(t)

@@ -70,7 +70,7 @@ func (s *Supply) Grow(w *segment.Writer, end int64) int64 {
 
 // aboveHeadroom returns the bytes that were free beyond Space.Headroom, at the last look.
 func (s *Supply) aboveHeadroom() int64 {
-	return s.free.Load() - max(0, s.space.Headroom-s.space.KeepFree)
+	return s.free.Load() - max(0, s.space.Headroom-s.keep.Load())
 }
 
 // errHeadroom says that a segment is not made ahead. The append that needs it makes it.
@@ -116,7 +116,7 @@ func (s *Supply) Review() {
 func (s *Supply) StartSmall() {
 	s.forgetSize()
 	s.measure()
-	if s.free.Load() >= s.first-s.space.KeepFree {
+	if s.free.Load() >= s.first-s.keep.Load() {
 		s.deleteLargeReady()
 	}
 }
@@ -165,7 +165,51 @@ func (s *Supply) measure() {
 		s.free.Store(math.MaxInt64)
 		return
 	}
-	s.free.Store(space.Free - s.space.KeepFree)
+	keep := s.KeepFreeAt(space.Free)
+	s.keep.Store(keep)
+	s.free.Store(space.Free - keep)
+}
+
+// RaiseKeepFree makes the log leave need(free) bytes of the disk free, if that is more than Space.KeepFree.
+func (s *Supply) RaiseKeepFree(need func(free int64) int64) { s.need.Store(&need) }
+
+// SuspendRaise undoes RaiseKeepFree until the call of resume.
+func (s *Supply) SuspendRaise() (resume func()) {
+	need := s.need.Swap(nil)
+	return func() { s.need.CompareAndSwap(nil, need) }
+}
+
+// KeepFreeAt returns the bytes that records must leave free, on a disk with so many free bytes.
+func (s *Supply) KeepFreeAt(free int64) int64 {
+	need := s.need.Load()
+	if need == nil || !s.KeepsFree() {
+		return s.space.KeepFree
+	}
+	return max(s.space.KeepFree, (*need)(free))
+}
+
+// Room is the bytes that a log can still write, with the space that it leaves free.
+type Room struct {
+	Active int64 // in the active segment
+	Next   int64 // in later ones
+}
+
+// Room first deletes the files that the log has dropped. active may be nil. Only the leader may call it.
+func (s *Supply) Room(active *segment.Writer) (Room, error) {
+	s.FreeSpares()
+	s.Await()
+	s.FreeSpares() // a removal may have kept another file
+	ready := s.awaitReady()
+	space, err := vfs.SpaceOf(s.dir, s.path)
+	return Room{Active: unused(active), Next: space.Free + unused(ready)}, err
+}
+
+// unused returns the bytes that w, which may be nil, has certainly reserved for further groups.
+func unused(w *segment.Writer) int64 {
+	if w == nil || !w.File().InPlace() {
+		return 0
+	}
+	return max(0, w.Reserved()-w.Off())
 }
 
 // KeepsFree reports whether the log leaves space free.
@@ -197,8 +241,8 @@ func (s *Supply) lacking(w *segment.Writer, size int64) int64 {
 
 // afford returns the error of a full disk if size more bytes would take from Space.KeepFree.
 func (s *Supply) afford(size int64) error {
-	if keep, free := s.space.KeepFree, s.free.Load(); keep > 0 && free < size {
-		return &NotReadyError{fmt.Errorf("%s: the disk has %d bytes free, want %d and the %d of Options.KeepFree: %w",
+	if keep, free := s.keep.Load(), s.free.Load(); keep > 0 && free < size {
+		return &NotReadyError{fmt.Errorf("%s: the disk has %d bytes free, want %d and the %d that the log keeps free (Options.KeepFree): %w",
 			s.path, free+keep, size, keep, syscall.ENOSPC)}
 	}
 	return nil

@@ -83,7 +83,10 @@ type Supply struct {
 	litter  string       // owned by the goroutine with preparing: path of a file that a failed create may have left; "": none
 
 	free       atomic.Int64 // bytes that the log may take of the disk, at the last look; negative: too few are free
+	keep       atomic.Int64 // bytes that it had to leave free then
 	unreviewed int64        // owned by the leader: bytes written since the last Review
+
+	need atomic.Pointer[func(free int64) int64] // see RaiseKeepFree; nil: none
 
 	// An estimate of the live data, of the records since Open. Owned by the leader.
 	live struct {
@@ -121,6 +124,7 @@ func New(c Config) *Supply {
 	s.idle.L = &s.mu
 	s.mu.nextID = c.NextID
 	s.free.Store(math.MaxInt64)
+	s.keep.Store(c.Space.KeepFree)
 	return s
 }
 

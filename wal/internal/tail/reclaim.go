@@ -1,5 +1,7 @@
 package tail
 
+import "github.com/tidemark/tidemark/wal/internal/supply"
+
 // This file gives back the space of the newest segment, which no truncation drops.
 
 // ReplaceNewest begins a small segment if the newest one wastes space, and has no live record from needed on. It
@@ -26,3 +28,6 @@ func (t *Tail) newestIsWaste(needed LSN) bool {
 
 // newestHasRecords requires a segment.
 func (t *Tail) newestHasRecords() bool { return t.newest().MayBeginBefore(t.written.last + 1) }
+
+// Room is [supply.Supply.Room].
+func (t *Tail) Room() (supply.Room, error) { return t.supply.Room(t.active) }
