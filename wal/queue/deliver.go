@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// Damage describes items that a consumer could not read. It does not get them later.
+// Damage describes items that a consumer could not read. It does not get them later. The queue has found no flipped bit
+// that explains the damage, and keeps the bytes in a file named *.quarantined.
 type Damage struct {
 	Consumer    string
 	First, Last ID
@@ -19,7 +20,7 @@ type Damage struct {
 // [Consumer.Nack] or a restart. New items come in their order. Due repeats mostly come first. At Options.MaxPending,
 // Next gets no new item until another is acknowledged.
 //
-// Next passes damaged items: see Options.Damaged. An error costs no item, and the next call tries again. The errors:
+// Next repairs a flipped bit, and passes other damage: see [Damage]. An error costs no item, and the next call tries again. The errors:
 //   - That of ctx, [ErrNoConsumer] and [wal.ErrClosed].
 //   - [wal.ErrFailed]: the log has failed, and no item is ready. Close the queue and open it again.
 //   - A [ReadError]: items have a bad sector or lack their key. Further calls return the later items, and this error whenever no

@@ -44,8 +44,8 @@
 // within two seconds on a full disk.
 //
 // On a full disk, appends return [wal.ErrNoSpace]. Truncations, deletions and metas still succeed,
-// since they may take the space of Options.Log.KeepFree. Appends succeed again once the set has
-// dropped a segment.
+// since appends leave space free: Options.Log.KeepFree, or the room to move the largest segment if that
+// is more. Appends succeed again once the set has dropped a segment.
 //
 // # Damage
 //
@@ -58,8 +58,10 @@
 // As for any log, Open refuses damage in the head of the newest segment, and after a crash also in its
 // durable records.
 //
-// The set cannot move a damaged record. It logs that, counts it in Stats.DamagedRecords, and drops the
-// segment. If more than 256 records are affected, it keeps the segment and reports Stats.ReclaimErr.
+// A read repairs a flipped bit, in a record of up to 64 KiB or in the head of a segment. It keeps other damage
+// in a file named *.quarantined. The set cannot move such a record. It logs that, counts it in
+// Stats.DamagedRecords, and drops the segment. If more than 256 records are affected, it keeps the segment
+// and reports Stats.ReclaimErr.
 //
 // A bad sector is no damage. Open uses the other copy of a change there. The set gives up no record that it
 // cannot read, or whose key is missing. It keeps that segment and all later ones, and reports Stats.ReclaimErr.

@@ -22,7 +22,7 @@ const (
 const mostDamaged = 256
 
 // moveBelow copies the live records with a position below cut to the end of the log. It gives up
-// the damaged ones, so that they do not hold the log for ever. Their reads go on to fail.
+// the damaged ones, so that they do not hold the log for ever. Their reads go on to fail, and the log has kept their bytes aside.
 //
 // If a record may be readable later, moveBelow copies the others, gives up none, and returns errStuck.
 func (s *Set) moveBelow(ctx context.Context, cut LSN, kept bool) error {
@@ -51,7 +51,7 @@ func (s *Set) moveBelow(ctx context.Context, cut LSN, kept bool) error {
 	}
 	if s.cleaner.damaged.Add(m.damaged); m.damaged > 0 {
 		s.findGivenUp(cut)
-		s.logger.Error("streams: damaged records cannot be moved, and are lost with their segment", "records", m.damaged, "first", m.damage)
+		s.logger.Error("streams: damaged records cannot be moved, and are lost with their segment. A quarantined file keeps their bytes", "records", m.damaged, "first", m.damage)
 	}
 	return nil
 }

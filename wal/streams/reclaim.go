@@ -16,7 +16,7 @@ import (
 
 // Reclaim gives back space now, and returns when it has. It moves records until the dead bytes in
 // the log are about an eighth of the live ones. A program need not call it: the set reclaims space
-// by itself, once the dead bytes exceed a segment and three quarters of the live ones.
+// by itself, once the dead bytes exceed a segment and three quarters of the live ones, and on a full disk.
 //
 // If ctx ends first, Reclaim returns its error, and the work ends after its present step. The other errors are those of
 // [Stream.Append] and of the file system. If a bad sector or a missing key hides a live record, its segment and all later ones

@@ -229,7 +229,7 @@ func (s *Set) Err() error {
 }
 
 // Options returns the options that Open got. SegmentSize, MaxRecordSize and KeepFree have the values
-// that the set uses.
+// that the set uses. It may keep more free than that.
 func (s *Set) Options() Options { return s.options }
 
 // Log returns the log of the set, for its Stats, Segments, Recovery and holds, and for an archive. Its

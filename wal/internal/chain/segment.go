@@ -142,6 +142,14 @@ func (s *Segment) Room() int64 {
 	return max(s.size, s.End.Load()) - s.First.End
 }
 
+// Unused returns the bytes that the file had after its end, when its head was read.
+func (s *Segment) Unused() int64 {
+	if !s.loaded.Load() {
+		return 0
+	}
+	return s.size - s.End.Load()
+}
+
 // MayBeginBefore reports whether the newest segment begins before record lsn, or a bad sector hides where it begins.
 func (s *Segment) MayBeginBefore(lsn LSN) bool { return !s.loaded.Load() || s.Base() < lsn }
 

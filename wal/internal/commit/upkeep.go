@@ -106,6 +106,7 @@ func (u Upkeep) WithRoom(f func() error) error {
 
 // Room is [supply.Supply.Room]. Appends wait meanwhile.
 func (u Upkeep) Room() (room supply.Room, err error) {
+	_ = u.line.leadAndSync(func(t *tail.Tail, _ *tail.Request) error { return t.EndKilled() }) // then there is less room
 	failed := u.line.lead(func(t *tail.Tail) error {
 		room, err = t.Room()
 		return nil

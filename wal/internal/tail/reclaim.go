@@ -1,6 +1,9 @@
 package tail
 
-import "github.com/tidemark/tidemark/wal/internal/supply"
+import (
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/internal/supply"
+)
 
 // This file gives back the space of the newest segment, which no truncation drops.
 
@@ -31,3 +34,12 @@ func (t *Tail) newestHasRecords() bool { return t.newest().MayBeginBefore(t.writ
 
 // Room is [supply.Supply.Room].
 func (t *Tail) Room() (supply.Room, error) { return t.supply.Room(t.active) }
+
+// EndKilled begins a segment if the newest one is of an earlier run, and has unused space. Only then can the Tail cut that
+// space off. The errors are those of [Tail.Rotate].
+func (t *Tail) EndKilled() error {
+	if len(t.next.Segments) == 0 || t.newest().Written || t.newest().Unused() <= 2*segment.HeaderSize {
+		return nil
+	}
+	return t.beginNext()
+}

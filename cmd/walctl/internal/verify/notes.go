@@ -48,7 +48,7 @@ func (v *Result) noteOthers(n *Notes) error {
 	if err != nil {
 		return err
 	}
-	noteAside(n, names)
+	noteAside(n, noteKept(n, v.log.Path, names))
 	v.noteSurplus(n)
 	if v.Plan == nil {
 		return nil

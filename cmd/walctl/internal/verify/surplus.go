@@ -99,6 +99,28 @@ func (v *Result) noteSurplus(n *Notes) {
 	}
 }
 
+// noteKept names the files in which the log has kept damaged bytes. It returns the other names.
+func noteKept(n *Notes, dir string, names []string) (others []string) {
+	var kept []string
+	for _, name := range names {
+		if strings.Contains(name, segment.Ext+segment.DamagedMark) && filepath.Ext(name) == segment.QuarantinedExt {
+			kept = append(kept, name)
+		} else {
+			others = append(others, name)
+		}
+	}
+	if len(kept) == 0 {
+		return others
+	}
+	original, _, _ := strings.Cut(kept[0], segment.DamagedMark)
+	n.addf("The program has met damaged records, and kept their bytes in these files: %s", strings.Join(kept, " "))
+	n.addf("The log and its backups do without them, so you may delete them at any time. To repair a flipped bit in one, and print "+
+		"that record: mkdir KEPT && cp %s KEPT/%s; walctl repair -search %d KEPT; walctl cat KEPT LSN",
+		human.ShellWord(filepath.Join(dir, kept[0])), original, segment.MaxData)
+	n.addf("That repair exits with 2, since such a file has only a part of a log. The program has logged the LSN.")
+	return others
+}
+
 // noteAside names the files that a recovery has set aside.
 func noteAside(n *Notes, names []string) {
 	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return filepath.Ext(name) != segment.QuarantinedExt })
