@@ -47,7 +47,7 @@ func TestVotesLeaveRoomToCompact(t *testing.T) {
 func TestSnapshotOfARefusedSaveLeavesNoFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, d, _ := fullOfOne(t, 128<<10)
-		u := sized(1001, 9<<10)
+		u := sized(1001, 100<<10)
 		u.Snapshot = snapshot(1000, 1)
 		require.ErrorIs(t, g.of("other").Save(u), wal.ErrNoSpace)
 		require.Empty(t, snapshotFiles(d))

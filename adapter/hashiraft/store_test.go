@@ -196,7 +196,7 @@ func TestDamagedEntryIsNotAnAbsentOne(t *testing.T) {
 		s := k.create(t, 3)
 		path := s.Log().Segments()[0].Path
 		at := bytes.Index(must(s.disk.ReadFile(path)), []byte("2 in 1."))
-		must(must(s.disk.OpenFile(path, os.O_RDWR, 0)).WriteAt([]byte("3"), int64(at)))
+		must(must(s.disk.OpenFile(path, os.O_RDWR, 0)).WriteAt([]byte("??"), int64(at)))
 		require.ErrorIs(t, s.GetLog(2, new(raft.Log)), wal.ErrCorrupt)
 	})
 }

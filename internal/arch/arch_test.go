@@ -102,7 +102,7 @@ var diagram = []row{
 	{"wal/journal", "wal wal/internal/chansync wal/internal/inner wal/internal/redo internal/format/kind " +
 		"internal/format/restoremark recovery segment internal/human internal/owner internal/vfs"},
 	{"wal/streams", "internal/format/kind internal/format/restoremark internal/detach wal wal/internal/chansync wal/internal/inner internal/format/codec internal/format/machinefmt " +
-		"internal/format/streamop segment internal/owner internal/spin"},
+		"internal/format/streamop segment internal/owner internal/spin internal/vfs"},
 	{"wal/waltest", "wal wal/files wal/internal/chansync wal/internal/savewatch internal/vfs internal/vfs/memfs"},
 	{"wal/internal/reserve", "wal wal/internal/inner segment internal/vfs"},
 	{"wal/internal/savewatch", "wal internal/vfs"},

@@ -226,3 +226,22 @@ func TestFullDiskRecoversWhenAnArchiveIsGivenUp(t *testing.T) {
 	require.NoError(t, archive.End(s.Log()))
 	s.do(row(1, 10_000))
 }
+
+func TestMachineBesideAQuietStreamGoesOnAfterAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, waltest.New(4096), true)
+		s.opts.Log.SegmentSize = 256 << 10
+		s.disk.SetLimit(4 << 20)
+		s.open()
+		quiet, err := s.set.Create("quiet", 1)
+		require.NoError(t, err)
+		for range 50 {
+			_, err := quiet.Append(make([]byte, 16<<10))
+			require.NoError(t, err)
+		}
+		for i := range 400 {
+			s.do(row(i%10, 20_000))
+		}
+		s.survives()
+	})
+}

@@ -44,7 +44,11 @@ type Options struct {
 }
 
 // sizes has the limits of a set, in bytes.
-type sizes struct{ record, batch, segment, keepFree int64 }
+type sizes struct {
+	record, batch, segment, keepFree int64
+
+	spare int64 // that stays free besides the room for a relief: for metas, truncations and the caller's files
+}
 
 const logRecordSize = 1 << 30 // the most that a log accepts
 
@@ -131,8 +135,9 @@ func (o *Options) codec() *codec.Codec { return (*codec.Codec)(o.Log.Codec) }
 func (o *Options) sizes() sizes {
 	record := int64(min(cmp.Or(o.Log.MaxRecordSize, wal.DefaultMaxRecordSize), logRecordSize-streamop.MaxHeader-o.codec().Overhead()))
 	segment := cmp.Or(o.Log.SegmentSize, wal.DefaultSegmentSize)
+	usual := max(segment/16, 64<<10)
 	return sizes{record: record, batch: max(record, segment), segment: segment,
-		keepFree: max(0, cmp.Or(o.Log.KeepFree, max(segment/16, 64<<10)))}
+		keepFree: max(0, cmp.Or(o.Log.KeepFree, usual)), spare: max(0, cmp.Or(o.Log.KeepFree, usual/2))}
 }
 
 // begin loads a set that is open for writing, and starts its background work.

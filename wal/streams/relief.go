@@ -22,7 +22,7 @@ func (s *Set) keepRoom() {
 	log := inner.Of(s.log)
 	s.noteIndexRoom()
 	space, err := vfs.SpaceOf(log.FS, log.Dir)
-	if err == nil && space.Free < 3*s.sizes.batch+s.cleaner.indexRoom.Load() {
+	if err == nil && space.Free < 3*s.sizes.batch+s.sizes.spare+s.cleaner.indexRoom.Load() {
 		s.log.Segments() // or the first appends could take the room, before a census has learnt the sizes
 	}
 	log.RaiseKeepFree(s.roomToKeep)
@@ -31,7 +31,7 @@ func (s *Set) keepRoom() {
 // roomToKeep returns the bytes that appends must leave free, on a disk with so many free bytes. It is at most a third
 // of the space that the set can have: a small disk must still take a large record.
 func (s *Set) roomToKeep(free int64) int64 {
-	besides := s.cleaner.indexRoom.Load() + s.sizes.keepFree/2 // metas and truncations may take the latter
+	besides := s.cleaner.indexRoom.Load() + s.sizes.spare
 	if free > besides+plenty {
 		s.cleaner.capacity.Store(0)
 		return 0

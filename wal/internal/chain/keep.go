@@ -104,22 +104,17 @@ func (s *Segment) findDamage(end int64, lsn LSN) (places []place, err error) {
 				places = append(places, place{group, extent{f.Off, f.End()}})
 			}
 		case segment.StepEnd:
-			stop := sc.Stop()
-			if stop.Kind != segment.StopInvalid {
-				return places, stop.Err
+			if !errors.Is(sc.Err(), segment.ErrCorrupt) {
+				return places, sc.Err()
 			}
-			blank := sc.Blank()
 			if sc.Resume() {
 				places = append(places, place{group, extent{from, sc.Off()}})
 				continue
 			}
-			if failed := sc.Stop(); failed.Kind == segment.StopRead {
-				return nil, failed.Err
+			if !errors.Is(sc.Err(), segment.ErrCorrupt) {
+				return nil, sc.Err()
 			}
-			if stop.Off < end && (!blank || stop.Off < s.End.Load()) { // otherwise it is the unused rest of the file
-				places = append(places, place{group, extent{from, end}})
-			}
-			return places, nil
+			return append(places, place{group, extent{from, max(from, end)}}), nil
 		}
 	}
 }

@@ -1,10 +1,12 @@
 package store
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -355,4 +357,21 @@ func TestImportIsWholeOrMissing(t *testing.T) {
 		},
 		Kill: true, FailCalls: true, FillDisk: true, Images: 1, Sample: scale.Pick(t, 2, 0, 0, 0),
 	})
+}
+
+func TestFlippedBitIsRepairedAndOtherDamageIsKept(t *testing.T) {
+	d := waltest.New(512)
+	s := open(t, on(d))
+	do(t, s, put(1, 80), put(2, 80), put(3, 80))
+	require.NoError(t, s.Sync())
+	path := s.log.Segments()[0].Path
+	file := must(d.OpenFile(path, os.O_RDWR, 0))
+	for old, damaged := range map[string]string{"<000001>": "<000003>", "<000002>": "<??????>"} {
+		must(file.WriteAt([]byte(damaged), int64(bytes.Index(must(d.ReadFile(path)), []byte(old)))))
+	}
+	require.NoError(t, file.Close())
+	s = reopen(t, s)
+	require.Equal(t, value(1, 80), get(t, s, "1"))
+	require.Nil(t, get(t, s, "2"))
+	require.Contains(t, string(must(d.ReadFile(path+".damaged.quarantined"))), "<??????><000002>")
 }
