@@ -21,8 +21,7 @@ import (
 //
 // The error also has its cause:
 //   - That of ctx. If the record had its place in the log by then, the outcome is unknown, and the call goes on in the
-//     background: see [Machine.Sync]. Once the record is durable or lost, Do no longer heeds ctx: it waits for Apply
-//     and for views.
+//     background: see [Machine.Sync]. Once Apply has begun with the records of its sync, Do no longer heeds ctx.
 //   - [wal.ErrNoSpace]: the disk is full, and a save has failed or freed too little. See [Machine.Shrink].
 //   - [wal.ErrNotReady], [ErrBehind]: try again later.
 //   - [wal.ErrFailed], [ErrApply]: the machine has stopped. Close it, and open it again.
@@ -161,7 +160,7 @@ func (m *core) run(ctx context.Context, c *call) (err error) {
 		reliefs := m.disk.reliefs.Load()
 		err := m.commit(ctx, c)
 		if err == nil {
-			return m.applyInOrder(c)
+			return m.finish(ctx, c)
 		}
 		if !isFull(err) || errors.Is(err, wal.ErrUnknownOutcome) || attempt == fullAttempts {
 			return err
@@ -197,6 +196,16 @@ func (m *core) commit(ctx context.Context, c *call) (err error) {
 	return err
 }
 
+// finish applies a durable call, or leaves that to the background.
+func (m *core) finish(ctx context.Context, c *call) error {
+	err := m.applyInOrder(ctx, c)
+	if err != errLeft {
+		return err
+	}
+	m.abandon(c)
+	return fmt.Errorf("%w: %w", wal.ErrUnknownOutcome, ctx.Err())
+}
+
 // escaped returns the records as they are stored.
 func escaped(records [][]byte) [][]byte {
 	if !slices.ContainsFunc(records, machinefmt.HasMagic) {
@@ -223,7 +232,7 @@ func (m *core) abandon(c *call) {
 		if err := c.wait(context.Background()); err != nil {
 			m.withdraw(c, err)
 		} else {
-			_ = isolated(func() error { return m.applyInOrder(c) }) // Err reports it
+			_ = isolated(func() error { return m.applyInOrder(context.Background(), c) }) // Err reports it
 		}
 		if earlier != nil {
 			<-earlier.done

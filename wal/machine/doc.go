@@ -27,7 +27,7 @@
 //	engine.go    State, Store
 //	open.go      Open, OpenStore; restore.go reads the snapshot, and replay.go the records
 //	machine.go   Machine, View, Close; progress.go has its place in the log
-//	call.go      Do; admit.go bounds the log, and order.go applies in its order
+//	call.go      Do; admit.go bounds the log, and order.go applies in its order; turn.go ends the wait for that
 //	save.go      when and how to save; snapshot.go writes the chunks
 //	disk.go      the lock of saves, and a full disk; reserve.go holds the space, and loan.go lends it
 //	nested.go    calls that the code of the user makes

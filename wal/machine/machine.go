@@ -70,7 +70,8 @@ type core struct {
 
 		confirmed map[wal.LSN]*call // durable and not applied, by their first LSNs
 		durable   wal.LSN           // the log is durable at least up to here
-		applying  bool              // a goroutine is in applyRun
+		applying  bool              // a goroutine is in applyRun, or waits for view to get there
+		clock     turnClock
 
 		awaitsHolds bool // no call has come since Open, so the machine drops no record of its own log
 

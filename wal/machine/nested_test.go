@@ -193,3 +193,39 @@ func TestOrdinaryCallOutwaitsASlowRelief(t *testing.T) {
 		require.GreaterOrEqual(t, time.Since(began), time.Hour)
 	})
 }
+
+func TestDurableCallEndsWithItsContextBehindOtherCodeOfTheUser(t *testing.T) {
+	withNeighbours(t, "an Apply that hangs", func(t *testing.T, n *neighbours) {
+		m := n.open("shard", &nosy{hooks: map[string]func(){"Apply": func() { time.Sleep(time.Hour) }}})
+		go change(m, 1)
+		time.Sleep(time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		began := time.Now()
+		_, err := m.Do(ctx, nil)
+		require.ErrorIs(t, err, wal.ErrUnknownOutcome)
+		require.Equal(t, time.Second, time.Since(began))
+		require.NoError(t, m.Sync(t.Context()))
+		require.EqualValues(t, 2, m.Stats().Applied)
+	})
+	t.Run("a view that hangs", func(t *testing.T) { // no bubble, since a wait for a mutex stops its time
+		m, err := machine.OpenStore("m", new(nosy), &machine.Options{Log: wal.Options{FS: wal.NewMemFS()}})
+		require.NoError(t, err)
+		ctx, cancel := context.WithCancel(t.Context())
+		result := make(chan error)
+		require.NoError(t, m.View(func(*nosy) {
+			go func() {
+				_, err := m.Do(ctx, nil)
+				result <- err
+			}()
+			for range m.Log().Follow(t.Context(), 1) { // until the record is durable
+				break
+			}
+			cancel()
+			require.ErrorIs(t, <-result, wal.ErrUnknownOutcome)
+		}))
+		require.NoError(t, m.Sync(t.Context()))
+		require.EqualValues(t, 1, m.Stats().Applied)
+		require.NoError(t, m.Close())
+	})
+}

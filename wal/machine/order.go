@@ -1,6 +1,8 @@
 package machine
 
 import (
+	"context"
+	"errors"
 	"sync/atomic"
 
 	"github.com/tidemark/tidemark/wal"
@@ -45,8 +47,12 @@ func (m *core) confirmOwn(lsn wal.LSN, size int64) {
 	m.advance()
 }
 
-// applyInOrder returns once the durable call c is applied, or the machine has stopped.
-func (m *core) applyInOrder(c *call) error {
+// errLeft says that a durable call is not applied, and that its caller must abandon it.
+var errLeft = errors.New("machine: the caller has left")
+
+// applyInOrder returns once the durable call c is applied, or the machine has stopped. If ctx ends while c waits for other
+// code of the user, such as a view that copies a store, the error is errLeft.
+func (m *core) applyInOrder(ctx context.Context, c *call) error {
 	if c.ended.Load() {
 		return c.err
 	}
@@ -57,8 +63,11 @@ func (m *core) applyInOrder(c *call) error {
 		m.mu.confirmed[c.first] = c
 		m.mu.durable = max(m.mu.durable, c.first)
 	}
+	left := false
+	wait := turnWait{ctx: ctx, began: m.mu.clock.ticks}
 	defer func() { // also if Apply ends this goroutine
-		if !c.taken {
+		wait.end()
+		if !c.taken && !left {
 			m.leave(c)
 		}
 	}()
@@ -67,9 +76,13 @@ func (m *core) applyInOrder(c *call) error {
 		case m.mu.failed != nil && !c.taken:
 			return m.unknownOutcome()
 		case !m.mu.applying && m.durableCall(m.mu.next) != nil:
-			m.applyRun(c)
+			m.beginRun(ctx, c)
+		case !c.taken && wait.isOver():
+			delete(m.mu.confirmed, c.first)
+			left = true
+			return errLeft
 		default:
-			m.advanced.Wait()
+			m.awaitTurn(&wait)
 		}
 	}
 	return c.err
@@ -86,12 +99,28 @@ func (m *core) durableCall(lsn wal.LSN) *call {
 	return nil
 }
 
-// applyRun applies the durable calls that are next. It requires mu, and releases it meanwhile.
-func (m *core) applyRun(own *call) {
+// beginRun applies the durable calls that are next. No context can end the wait for view. So if that is taken, and ctx can
+// end, another goroutine applies them. beginRun requires mu, and releases it meanwhile.
+func (m *core) beginRun(ctx context.Context, own *call) {
 	m.mu.applying = true
 	alone := m.underWay() == own.size
 	m.mu.Unlock()
-	m.view.Lock()
+	if ctx.Done() == nil {
+		m.view.Lock()
+	} else if !m.view.TryLock() {
+		m.detached.Go(func() {
+			m.view.Lock()
+			defer m.mu.Unlock()
+			m.applyRun(false)
+		})
+		m.mu.Lock()
+		return
+	}
+	m.applyRun(alone)
+}
+
+// applyRun requires view, and releases it. It returns with mu locked. alone says that only one call is under way.
+func (m *core) applyRun(alone bool) {
 	var durable wal.LSN
 	if !alone { // a stream takes the lock of its set for this
 		durable = m.log.DurableLSN()
