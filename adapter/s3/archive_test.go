@@ -126,7 +126,7 @@ func TestASecondWriterFencesTheFirst(t *testing.T) {
 	require.ErrorIs(t, stranger.Sync(ctx), archive.ErrDiverged)
 	require.NoError(t, first.Sync(ctx))
 
-	second := start(t, first.restores(open(t, url), nil), open(t, url), archive.Options{})
+	second := start(t, first.restores(open(t, url), nil), open(t, url), archive.Options{NewTimeline: 2})
 	require.NoError(t, second.Wait(ctx, second.grow()))
 	require.ErrorIs(t, first.Wait(ctx, first.grow()), archive.ErrFenced)
 	require.NoError(t, second.Wait(ctx, second.grow()))

@@ -71,7 +71,7 @@ func whileArchived(r *Running, parent string, w Workload) (res Result, err error
 	lag := highest(func() int64 { return int64(a.Status().Lag) })
 	res, err = w.Run(r)
 	res.Archive.Lag = time.Duration(lag())
-	return res, errors.Join(err, a.Close(context.Background()), os.RemoveAll(dir))
+	return res, errors.Join(err, a.Close(context.Background()), archive.End(r.Log.(*tidemark).log), os.RemoveAll(dir))
 }
 
 // highest calls f every 10 ms. The result ends that, and returns the highest value.

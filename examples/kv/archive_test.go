@@ -119,12 +119,15 @@ func TestStoreBeginsToArchiveLate(t *testing.T) {
 	s.restores(s.state(), "restore")
 }
 
-func TestStoreIsRestoredAfterAGap(t *testing.T) {
+func TestStoreKeepsWhatItsArchiveLacks(t *testing.T) {
 	s := newSite(t)
 	s.run("put a 1", "snapshot")
 	s.writeUnarchived()
-	s.exits(0, "gap", "put b 2")
+	s.run("put b 2")
 	s.restores(s.state(), "restore")
+	spans, err := archive.History(t.Context(), archive.Dir(s.archive))
+	require.NoError(t, err)
+	require.Len(t, spans, 1, "a gap")
 }
 
 func TestArchiveThatIsDownFailsTheCommandAndCatchesUp(t *testing.T) {

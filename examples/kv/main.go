@@ -56,6 +56,8 @@ writes.
 and snapshot copy the store there. If that fails, the exit code is 1, and the next
 such command catches up. restore needs an empty or new -dir. load puts its lines in
 batches, and -lsn must be the end of one; the error names the nearest.
+The store keeps what its archive lacks, also in runs without -archive. To end
+that, run "walctl archive -end DIR/log".
 `
 
 const defaultDir = "kv.data"

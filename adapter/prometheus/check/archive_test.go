@@ -108,11 +108,12 @@ func archiveDownFor(p *program, maxHeld int64, d time.Duration) {
 	p.store.down.Store(false)
 }
 
-// gap drops records between two Archivers, and returns the second one.
+// gap drops records between the end of an archive and the next Archiver, and returns that.
 func gap(p *program) *archive.Archiver {
 	_, err := p.log.Append(record)
 	require.NoError(p.t, err)
 	require.NoError(p.t, p.archive(0).Close(p.t.Context()))
+	require.NoError(p.t, archive.End(p.log))
 	p.dropSegments()
 	return p.archive(0)
 }
