@@ -7,7 +7,6 @@ import (
 	"fmt"
 
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // This file drops the oldest segments. Three things must be durable before the log drops a position:
