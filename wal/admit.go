@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal/internal/redo"
 )
@@ -114,6 +115,6 @@ func (a *admission) removeJournalMark(plan *recovery.Plan) {
 
 // openJournal is a [redo.Opener].
 func openJournal(fsys FS, dir string) (redo.Log, error) {
-	l, err := Open(dir, &Options{FS: fsys, ReadOnly: true})
+	l, err := Open(dir, &Options{FS: fsys, ReadOnly: true, Logger: warnings.Nobody})
 	return redo.LogOf(l), err
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 )
 
@@ -161,9 +162,11 @@ type laterHandler struct {
 	hooks *hookRunner
 }
 
-// Enabled returns true. Handle asks the caller's handler later, on the goroutine of the hooks: its
+// Enabled does not ask the caller's handler. Handle does that later, on the goroutine of the hooks: its
 // Enabled may wait for a lock that its Handle holds while it appends to the log.
-func (h laterHandler) Enabled(context.Context, slog.Level) bool { return true }
+func (h laterHandler) Enabled(ctx context.Context, level slog.Level) bool {
+	return !warnings.Drops(ctx, h.Handler, level)
+}
 
 // Handle never blocks, and always returns nil.
 func (h laterHandler) Handle(_ context.Context, r slog.Record) error {

@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
@@ -281,7 +282,7 @@ func (l *Log) cover(lsn LSN) error {
 	l.report.First = lsn + 1
 	l.report.Last = lsn
 	l.report.Durable = lsn
-	l.logger.Warn("wal: the log ended before the records that the caller has elsewhere, and goes on after them", "last", last, "covered", lsn)
+	l.logger.WarnContext(warnings.Harmless, "wal: the log ended before the records that the caller has elsewhere, and goes on after them", "last", last, "covered", lsn)
 	return nil
 }
 
@@ -325,9 +326,9 @@ func newLog(dir string, o Options) *Log {
 	l.copying.forTool = owner.Granted(&o.grants)&owner.Tool != 0
 	l.chain.PassDamage = o.PassDamage
 	l.chain.Indexes.Most = cmp.Or(o.IndexMemory, l.chain.Indexes.Most)
-	l.logger = slog.New(slog.DiscardHandler)
-	if o.Logger != nil {
-		l.logger = slog.New(laterHandler{o.Logger.Handler(), l.hooks}).With("wal", cmp.Or(o.Name, dir))
+	l.logger = slog.New(laterHandler{warnings.OrDefault(o.Logger).Handler(), l.hooks}).With("wal", cmp.Or(o.Name, dir))
+	l.chain.Damage.Report = func(e *CorruptError) {
+		l.logger.Error("wal: a read has found damage", "path", e.Path, "offset", e.Offset, "err", e)
 	}
 	l.chain.Sectors.Report = func(e *UnreadableError) {
 		l.logger.Error("wal: the disk cannot read a part of the log", "path", e.Path, "offset", e.Offset, "err", e)

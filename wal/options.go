@@ -283,9 +283,10 @@ type Options struct {
 	// encrypted, except for the name with which an adapter begins it. VisibleMeta must not call the log.
 	VisibleMeta func(meta []byte) int
 
-	// Logger gets a line for each thing that Open recovered, and for a failure, a full disk and a
-	// slow or stuck sync. By default the log writes no lines. The handler runs on the goroutine of
-	// the hooks. So it may be slow, and may call any method of the log except for Close.
+	// Logger gets a line for each thing that Open recovered, and for damage, a failure, a full disk
+	// and a slow or stuck sync. By default [slog.Default] gets the warnings and errors, except for slow
+	// syncs. The handler runs on the goroutine of the hooks. So it may be slow, and may call any method
+	// of the log except for Close.
 	Logger *slog.Logger
 
 	// Hooks are functions that the log calls when something has happened. By default there are none.

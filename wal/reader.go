@@ -169,7 +169,9 @@ func (r *Reader) decode(f *segment.Frame) ([]byte, error) {
 		r.plain = new(codec.Buffer)
 	}
 	data, err := r.log.codec.Decode(r.plain, f.Codec, f.Data)
-	return data, withNext(codec.At(err, r.at.Path, f.Off, f.LSN), f.LSN+1)
+	err = withNext(codec.At(err, r.at.Path, f.Off, f.LSN), f.LSN+1)
+	r.log.chain.Damage.Note(err)
+	return data, err
 }
 
 // goOn continues after a scan that ended before the next record.

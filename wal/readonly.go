@@ -23,7 +23,7 @@ func openReadOnly(dir string, o Options) (*Log, error) {
 		return nil, fmt.Errorf("wal: %w", err)
 	}
 	l.note(plan)
-	logPassed(l.logger, plan.Report)
+	logDamage(l.logger, plan.Report)
 	l.hooks.recovered(l.report)
 	return l, nil
 }

@@ -14,10 +14,7 @@ import (
 // log was closed.
 func logRecovery(logger *slog.Logger, plan *recovery.Plan) {
 	r := plan.Report
-	for _, c := range r.Corruptions { // in mode PointInTime
-		logger.Error("wal: recovery ended the log at damaged data", "path", c.Path, "offset", c.Offset, "lsn", c.LSN, "err", c)
-	}
-	logPassed(logger, r)
+	logDamage(logger, r)
 	for _, f := range r.Flipped {
 		logger.Warn("wal: recovery repaired a flipped bit in the newest records; check the disk and the memory", "path", f.Path, "offset", f.Off)
 	}
@@ -47,8 +44,11 @@ func logRecovery(logger *slog.Logger, plan *recovery.Plan) {
 	}
 }
 
-// logPassed logs what Options.PassDamage has passed.
-func logPassed(logger *slog.Logger, r Report) {
+// logDamage logs the damage that Open has accepted, also for a read-only log.
+func logDamage(logger *slog.Logger, r Report) {
+	for _, c := range r.Corruptions { // in mode PointInTime
+		logger.Error("wal: recovery ended the log at damaged data", "path", c.Path, "offset", c.Offset, "lsn", c.LSN, "err", c)
+	}
 	if r.EndUnknown && len(r.Passed) > 0 {
 		logger.Error("wal: damage hides the end of the log: an unknown number of records may be lost", "dir", r.Dir, "last", r.Last)
 	}

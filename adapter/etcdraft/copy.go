@@ -1,12 +1,12 @@
 package etcdraft
 
 import (
-	"cmp"
 	"io/fs"
 	"log/slog"
 	"slices"
 	"strings"
 
+	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/wal/files"
 )
 
@@ -14,7 +14,7 @@ import (
 
 // warnOfCopy tells the operator that the option AcceptRestored has had an effect.
 func warnOfCopy(logger *slog.Logger, dir string) {
-	cmp.Or(logger, slog.Default()).Warn("etcdraft: the node starts from a backup or a repaired log, and may have lost votes and entries. "+
+	warnings.OrDefault(logger).Warn("etcdraft: the node starts from a backup or a repaired log, and may have lost votes and entries. "+
 		"If other nodes of its group have run meanwhile, stop it, and let it join again as a new node", "dir", dir)
 }
 

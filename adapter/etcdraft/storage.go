@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -242,7 +243,7 @@ func newStorage(log *wal.Log, in home, dir string, o *Options) *Storage {
 		snapshots:   o.snapshots(dir),
 		format:      o.Format,
 		limits:      limitsOf(&o.Log),
-		logger:      cmp.Or(o.Log.Logger, slog.Default()),
+		logger:      warnings.OrDefault(o.Log.Logger),
 		notify:      o.Notify,
 		spawn:       o.Go,
 		retry:       o.Retry,

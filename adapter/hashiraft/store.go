@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -110,7 +111,7 @@ func Open(dir string, snapshots raft.SnapshotStore, opts *Options) (_ *Store, er
 
 // warnOfCopy tells the operator that the option AcceptRestored has had an effect.
 func warnOfCopy(logger *slog.Logger, where slog.Attr) {
-	cmp.Or(logger, slog.Default()).Warn("hashiraft: the node starts from a backup or a repaired log, and may have lost votes and entries. "+
+	warnings.OrDefault(logger).Warn("hashiraft: the node starts from a backup or a repaired log, and may have lost votes and entries. "+
 		"If other nodes of its group have run meanwhile, stop it, and let it join again as a new node", where)
 }
 

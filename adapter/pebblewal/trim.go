@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -167,8 +168,8 @@ func (db *DB) refused(err error) error {
 }
 
 func (db *DB) warn(op string, err error) {
-	if l := db.opts.Log.Logger; l != nil && err != nil && !errors.Is(err, wal.ErrClosed) {
-		l.Warn("pebblewal: "+op, "dir", db.opts.LogDir, "err", err)
+	if err != nil && !errors.Is(err, wal.ErrClosed) {
+		warnings.OrDefault(db.opts.Log.Logger).Warn("pebblewal: "+op, "dir", db.opts.LogDir, "err", err)
 	}
 }
 

@@ -27,6 +27,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"os/signal"
 	"syscall"
@@ -70,6 +71,7 @@ var exitCodes = []struct {
 }
 
 func main() {
+	slog.SetDefault(slog.New(slog.DiscardHandler)) // each command reports damage in its own words
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second Ctrl-C ends the program at once
 	exit := runOn(ctx, vfs.OS(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr)

@@ -94,15 +94,15 @@ var diagram = []row{
 	{"internal/testkit/storetest", "wal/archive"},                         // for tests
 	{"wal/archive", "internal/detach internal/format/holdmark wal wal/internal/chansync wal/internal/inner wal/streams internal/format/archivefile " +
 		"internal/format/codec internal/format/kind internal/format/machinefmt internal/format/restoremark " +
-		"internal/format/streamop recovery segment internal/vfs"},
+		"internal/format/streamop recovery segment internal/vfs internal/warnings"},
 	{"wal/queue", "internal/format/restoremark internal/detach wal wal/internal/chansync wal/internal/inner wal/internal/reserve internal/format/queuefmt segment " +
-		"internal/owner internal/spin internal/vfs"},
+		"internal/owner internal/spin internal/vfs internal/warnings"},
 	{"wal/machine", "internal/detach wal wal/internal/chansync wal/internal/inner wal/internal/reserve wal/internal/savewatch wal/streams " +
-		"internal/format/machinefmt segment internal/owner internal/spin internal/vfs"},
+		"internal/format/machinefmt segment internal/owner internal/spin internal/vfs internal/warnings"},
 	{"wal/journal", "wal wal/internal/chansync wal/internal/inner wal/internal/redo internal/format/kind " +
-		"internal/format/restoremark recovery segment internal/human internal/owner internal/vfs"},
+		"internal/format/restoremark recovery segment internal/human internal/owner internal/vfs internal/warnings"},
 	{"wal/streams", "internal/format/kind internal/format/restoremark internal/detach wal wal/internal/chansync wal/internal/inner internal/format/codec internal/format/machinefmt " +
-		"internal/format/streamop segment internal/owner internal/spin internal/vfs"},
+		"internal/format/streamop segment internal/owner internal/spin internal/vfs internal/warnings"},
 	{"wal/waltest", "wal wal/files wal/internal/chansync wal/internal/savewatch internal/vfs internal/vfs/memfs"},
 	{"wal/internal/reserve", "wal wal/internal/inner segment internal/vfs"},
 	{"wal/internal/savewatch", "wal internal/vfs"},
@@ -110,7 +110,7 @@ var diagram = []row{
 	{"wal", "wal/internal/backup wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/inner " +
 		"wal/internal/intake wal/internal/redo wal/internal/supply wal/internal/tail wal/internal/viewer " +
 		"internal/format/codec internal/format/kind internal/format/restoremark recovery segment internal/owner " +
-		"internal/vfs internal/vfs/memfs"},
+		"internal/vfs internal/vfs/memfs internal/warnings"},
 	{"wal/internal/inner", "internal/format/holdmark wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/intake wal/internal/viewer " +
 		"internal/format/codec recovery segment internal/owner internal/vfs"},
 	{"wal/internal/intake", "wal/internal/commit internal/format/codec segment"},
@@ -118,7 +118,7 @@ var diagram = []row{
 	{"wal/internal/redo", "wal/internal/chain internal/format/codec recovery segment internal/vfs internal/format/kind"},
 	{"wal/internal/backup", "internal/format/codec segment internal/vfs internal/format/kind"},
 	{"wal/internal/commit", "internal/detach wal/internal/tail wal/internal/supply wal/internal/chain internal/format/codec segment internal/spin"},
-	{"wal/internal/tail", "wal/internal/supply wal/internal/chain internal/format/codec recovery segment internal/vfs"},
+	{"wal/internal/tail", "wal/internal/supply wal/internal/chain internal/format/codec recovery segment internal/vfs internal/warnings"},
 	{"wal/internal/supply", "segment internal/vfs"},
 	{"wal/internal/viewer", "wal/internal/chain internal/format/codec recovery segment internal/vfs"},
 	{"wal/internal/chain", "internal/format/holdmark wal/internal/chansync internal/format/codec recovery segment internal/vfs"},
@@ -133,6 +133,7 @@ var diagram = []row{
 	{"internal/format/raftfile", "segment"},
 	{"internal/format/streamop", "segment"},
 	{"internal/owner", ""},
+	{"internal/warnings", ""},
 	{"internal/testkit/view", "segment"}, // for tests
 	{"segment", "index segment/internal/readahead segment/internal/unhash internal/vfs"},
 	{"segment/internal/readahead", "internal/spin"},

@@ -89,6 +89,7 @@ func (o *output) write() (err error) {
 		// Under SyncAlways the log might fill its segments with zeros first.
 		options := &wal.Options{
 			FS: o.fs, Codec: r.codec, Sync: wal.SyncNone, MaxRecordSize: maxRecordSize, SegmentSize: min(max(minSegmentSize, r.RunSize/8), maxRecordSize),
+			Logger: noLogger,
 		}
 		if o.log, err = wal.Open(filepath.Join(r.dir, o.Name), options); err != nil {
 			return err

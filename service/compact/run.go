@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"math"
 	"path/filepath"
 	"sync"
@@ -31,10 +32,13 @@ type stop struct {
 	first, next uint64
 }
 
+// noLogger is for the logs of runs. Callers get their errors, and report them.
+var noLogger = slog.New(slog.DiscardHandler)
+
 func openRun(dir string, info Run, on wal.FS, codec *wal.Codec) (*run, error) {
 	r := &run{Run: info, dir: filepath.Join(dir, info.Name)}
 	var err error
-	r.log, err = wal.Open(r.dir, &wal.Options{FS: on, Codec: codec, ReadOnly: true})
+	r.log, err = wal.Open(r.dir, &wal.Options{FS: on, Codec: codec, ReadOnly: true, Logger: noLogger})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, damaged(r.dir, "the run with the positions from %d to %d is missing", r.First, r.End-1)
 	} else if err != nil {

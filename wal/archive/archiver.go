@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/detach"
+	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/chansync"
 	"github.com/tidemark/tidemark/wal/internal/inner"
@@ -52,7 +53,7 @@ type Options struct {
 	NewTimeline int
 
 	// Logger gets a line when uploads begin to fail and when they work again, for a gap, for a new
-	// timeline, for a takeover from a writer that may still run, and when the Archiver stops; nil: [slog.Default].
+	// timeline, for a takeover from a writer that may still run, and when the Archiver stops; nil: [slog.Default] gets the warnings and errors.
 	Logger *slog.Logger
 }
 
@@ -105,7 +106,7 @@ func start(log *wal.Log, store Store, opts *Options, on host, pieceSize int64) (
 			o.Interval, o.MaxHeld, o.Keep, o.NewTimeline)
 	}
 	a := &Archiver{log: inner.Of(log).NewSource(o.MaxHeld), pieceSize: pieceSize, kick: make(chan struct{}, 1), writing: chansync.NewMutex(), snapshots: chansync.NewMutex()}
-	o.Interval, o.Logger = cmp.Or(o.Interval, time.Second), cmp.Or(o.Logger, slog.Default()).With("wal", a.log.Dir)
+	o.Interval, o.Logger = cmp.Or(o.Interval, time.Second), warnings.OrDefault(o.Logger).With("wal", a.log.Dir)
 	a.opts = o
 	a.store = store
 	a.writer.store, a.writer.place = timed{Store: store}, fmt.Sprintf("%.64s:%.200s, process ", on.name, a.log.Dir)

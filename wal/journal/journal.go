@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/chansync"
 	"github.com/tidemark/tidemark/wal/internal/inner"
@@ -75,7 +76,8 @@ type Options struct {
 	// syncs of several logs overlap.
 	Sharing Sharing
 
-	// Logger gets a line for a replay, and for a checkpoint that fails. If it is nil, there are none.
+	// Logger gets a line for a replay, for a checkpoint that fails, and for trouble in the journal's own log.
+	// By default [slog.Default] gets the warnings and errors.
 	Logger *slog.Logger
 }
 
@@ -145,7 +147,7 @@ func open(root string, o Options) (j *Journal, err error) {
 		o.FS = vfs.OS()
 	}
 	o.Descriptors = cmp.Or(max(o.Descriptors, 0), vfs.IdleDescriptors())
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Logger = warnings.OrDefault(o.Logger)
 	j = &Journal{options: o, files: vfs.NewStrictPool(o.FS, o.Descriptors), checkpointing: chansync.NewMutex()}
 	j.calls, j.mu.dirSyncs = make(chan struct{}, min(maxCalls, 2+o.Descriptors/8)), map[string]*dirSync{}
 	j.pins = make(chan struct{}, cap(j.calls))
@@ -160,7 +162,7 @@ func open(root string, o Options) (j *Journal, err error) {
 			return nil, err
 		}
 	}
-	options := wal.Options{FS: o.FS, MustExist: o.MustExist, SegmentSize: segmentSize, KeepFree: o.KeepFree}
+	options := wal.Options{FS: o.FS, MustExist: o.MustExist, SegmentSize: segmentSize, KeepFree: o.KeepFree, Logger: warnings.Only(o.Logger)}
 	owner.Grant(&options, owner.Journals)
 	dir := filepath.Join(j.root, Dir)
 	j.log, err = wal.Open(dir, &options)

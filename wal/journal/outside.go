@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -43,7 +44,7 @@ func NewOutside(base wal.FS) *Outside {
 
 // openReadOnly is a [redo.Opener].
 func openReadOnly(fsys vfs.FS, dir string) (redo.Log, error) {
-	log, err := wal.Open(dir, &wal.Options{FS: fsys, ReadOnly: true})
+	log, err := wal.Open(dir, &wal.Options{FS: fsys, ReadOnly: true, Logger: warnings.Nobody})
 	return redo.LogOf(log), err
 }
 
@@ -157,7 +158,7 @@ func lockWhole(fsys vfs.FS, name string) (vfs.LockedDir, error) {
 
 // mayNeedReplay is false if the log in dir is ordinary, or has never had a record.
 func mayNeedReplay(fsys vfs.FS, dir string) bool {
-	log, err := wal.Open(dir, &wal.Options{FS: fsys, ReadOnly: true})
+	log, err := wal.Open(dir, &wal.Options{FS: fsys, ReadOnly: true, Logger: warnings.Nobody})
 	if err != nil {
 		return true
 	}

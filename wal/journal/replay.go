@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/redo"
@@ -17,7 +18,7 @@ import (
 // lacksOnlyDeadRecords reports whether the journal in dir is sound, except for bad sectors with dead records. A log does not open
 // then, since they may hide a newer meta. But a journal never changes its meta.
 func lacksOnlyDeadRecords(fsys vfs.FS, dir string) bool {
-	log, err := wal.Open(dir, &wal.Options{FS: vfs.Journaled{FS: fsys}, ReadOnly: true, PassDamage: true})
+	log, err := wal.Open(dir, &wal.Options{FS: vfs.Journaled{FS: fsys}, ReadOnly: true, PassDamage: true, Logger: warnings.Nobody})
 	if err != nil {
 		return false
 	}

@@ -9,6 +9,7 @@ import (
 	"reflect"
 
 	"github.com/tidemark/tidemark/internal/format/machinefmt"
+	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 )
@@ -114,7 +115,7 @@ func (o Options) check() error {
 	return nil
 }
 
-func (o *Options) logger() *slog.Logger { return cmp.Or(o.Log.Logger, slog.Default()) }
+func (o *Options) logger() *slog.Logger { return warnings.OrDefault(o.Log.Logger) }
 
 // sizeOf returns the bytes that records count as, or wal.ErrTooLarge.
 func (o *Options) sizeOf(records [][]byte) (int64, error) {

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math"
 	"sync"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/format/queuefmt"
+	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/chansync"
 	"github.com/tidemark/tidemark/wal/internal/reserve"
@@ -40,7 +40,7 @@ func open(dir string, o Options) (*Queue, error) {
 		return nil, err
 	}
 	q := &Queue{items: itemsOf(log), opts: o, stop: make(chan struct{}), wake: make(chan struct{}, 1), limiting: chansync.NewMutex()}
-	q.logger = cmp.Or(o.Log.Logger, slog.Default()).With("queue", cmp.Or(o.Log.Name, dir))
+	q.logger = warnings.OrDefault(o.Log.Logger).With("queue", cmp.Or(o.Log.Name, dir))
 	q.close = sync.OnceValue(q.shutDown)
 	q.saving.Mutex = chansync.NewMutex()
 	q.saving.reserve = reserve.New(q.inner)

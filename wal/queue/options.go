@@ -64,7 +64,6 @@ type Options struct {
 	//	KeepFree       256 KiB, with which it frees space on a full disk
 	//	MaxRecordSize  16 MiB, and 8 bytes for the time that each item has
 	//	IndexMemory    1 MiB
-	//	Logger         the queue's own warnings go to slog.Default()
 	Log wal.Options
 }
 

@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"sync"
 
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/inner"
 )
@@ -76,7 +76,7 @@ func open(dir string, o Options) (s *Set, err error) {
 		return nil, err
 	}
 	s = &Set{dir: dir, sizes: o.sizes(), relaxed: o.Log.Sync != wal.SyncAlways, readOnly: o.Log.ReadOnly, options: o, codec: o.codec(),
-		logger: cmp.Or(o.Log.Logger, slog.New(slog.DiscardHandler)).With("set", cmp.Or(o.Log.Name, dir))}
+		logger: warnings.OrDefault(o.Log.Logger).With("set", cmp.Or(o.Log.Name, dir))}
 	s.options.Log.SegmentSize, s.options.Log.MaxRecordSize, s.options.Log.KeepFree = s.sizes.segment, int(s.sizes.record), s.sizes.keepFree
 	s.close = sync.OnceValue(s.shutDown)
 	s.orderGate = make(chan struct{}, 1)

@@ -47,6 +47,7 @@ type Chain struct {
 	surveys surveys
 	mender  mender
 	Sectors Sectors
+	Damage  Damage
 	Holds   SegmentHolds
 }
 

@@ -2,7 +2,6 @@ package chain
 
 import (
 	"io"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,12 +19,12 @@ type Sectors struct {
 	// Report gets the first error in a file, and a further one each minute. Set it before the first read.
 	Report func(*segment.UnreadableError)
 
-	slow atomic.Pointer[[]slowPage] // stored under mu
+	slow    atomic.Pointer[[]slowPage] // stored under mu
+	reports reports
 
-	mu       sync.Mutex
-	count    uint64
-	newest   *segment.UnreadableError
-	reported map[string]time.Time // by path
+	mu     sync.Mutex
+	count  uint64
+	newest *segment.UnreadableError
 }
 
 // slowPage is a page of a file that no read tries before until.
@@ -39,7 +38,6 @@ type slowPage struct {
 const (
 	pageSize    = 4 << 10
 	slowFailure = 500 * time.Millisecond
-	reportEvery = time.Minute
 
 	// restFor limits the work that a bad sector causes to a twentieth of the time.
 	restFor = 20
@@ -57,25 +55,13 @@ func (s *Sectors) Stats() (count uint64, newest error) {
 
 // Note counts e, and reports it if that is due.
 func (s *Sectors) Note(e *segment.UnreadableError) {
-	if s.add(e) && s.Report != nil {
-		s.Report(e)
-	}
-}
-
-func (s *Sectors) add(e *segment.UnreadableError) (isDue bool) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.count++
 	s.newest = e
-	maps.DeleteFunc(s.reported, func(_ string, at time.Time) bool { return time.Since(at) >= reportEvery })
-	if _, isRecent := s.reported[e.Path]; isRecent {
-		return false
+	s.mu.Unlock()
+	if s.Report != nil && s.reports.take(e.Path) {
+		s.Report(e)
 	}
-	if s.reported == nil {
-		s.reported = map[string]time.Time{}
-	}
-	s.reported[e.Path] = time.Now()
-	return true
 }
 
 // read is file.ReadAt for the file at path.

@@ -161,6 +161,7 @@ func (c *Chain) Explain(err error, lsn LSN) error {
 		own := *e
 		own.Next = max(lsn+1, g.next)
 		c.surveys.passage.Store(&passage{own, lsn, lsn, c.Rewinds.Now(), time.Now().Add(time.Second)})
+		c.Damage.Note(&own)
 		return &own
 	}
 	return err

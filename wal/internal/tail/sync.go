@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/supply"
 )
@@ -126,7 +127,7 @@ func (t *Tail) tookSync(f fileSync) {
 	f.writer.NoteSynced(f.off)
 	t.counts.Syncs = append(t.counts.Syncs, f.took)
 	if f.took > t.SlowSync {
-		t.Logger.Warn("wal: slow sync", "took", f.took, "path", f.writer.Path())
+		t.Logger.WarnContext(warnings.Harmless, "wal: slow sync", "took", f.took, "path", f.writer.Path())
 		t.Events.SlowSync(f.took)
 	}
 }

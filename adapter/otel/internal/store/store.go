@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -77,7 +78,7 @@ func Open(dir string, opts Options) (*Store, error) {
 		opts.SegmentSize = min(max(opts.MaxSize/16, 256<<10), 16<<20)
 	}
 	opts.SegmentSize = cmp.Or(opts.SegmentSize, 16<<20)
-	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
+	opts.Logger = warnings.OrDefault(opts.Logger)
 	opts.Counters = cmp.Or(opts.Counters, new(Counters))
 
 	log, err := wal.Open(dir, opts.forLog())

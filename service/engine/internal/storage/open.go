@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -104,9 +105,9 @@ func openEmptyLog() (*wal.Log, error) {
 	return wal.Open("empty", &options)
 }
 
-// ReadLog opens a write-ahead log for reading. It takes no lock.
+// ReadLog opens a write-ahead log for reading. It takes no lock. The caller reports its errors.
 func (d *Dir) ReadLog(dir string) (*wal.Log, error) {
-	return d.openLog(dir, &wal.Options{FS: d.disk.Logs, Codec: d.Codec, ReadOnly: true})
+	return d.openLog(dir, &wal.Options{FS: d.disk.Logs, Codec: d.Codec, ReadOnly: true, Logger: slog.New(slog.DiscardHandler)})
 }
 
 // HasRecords reports whether a partition of a log has an entry, or may have an encrypted one.
