@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 )
@@ -153,7 +154,7 @@ func (g *Groups) storage(name string) (*Storage, error) {
 	case g.mu.open[found] != nil:
 		return g.mu.open[found], nil
 	}
-	s := newStorage(g.set.Log(), &stream{found, g}, g.dir, &g.options)
+	s := newStorage(owner.LendWithoutHolds(g.set.Log(), errHoldInGroups), &stream{found, g}, g.dir, &g.options)
 	s.limits.step -= maxBare
 	st, err := s.loadState()
 	if err == nil {
@@ -218,6 +219,8 @@ func (g *Groups) leave(st *streams.Stream) *Storage {
 	g.mu.leaving = st
 	return g.mu.open[st]
 }
+
+var errHoldInGroups = fmt.Errorf("etcdraft: %w: no hold keeps the entries of a group: call Compact later instead", wal.ErrOwned)
 
 // Set returns the set, for its Stats, Usage and Reclaim. Each group is the stream with its name. Do
 // not create or change a stream, and do not close the set. A checkpoint of the set lacks the

@@ -301,7 +301,7 @@ func (s *Storage) loadState() (state, error) {
 // Log returns the log, for its Stats, readers and holds. A checkpoint of the log lacks the snapshot
 // file: use [Storage.Checkpoint]. Appends and truncations return [wal.ErrOwned]. Do not close the log.
 //
-// A storage of [Groups] returns the log that all groups share. Its LSNs are not indexes.
+// A storage of [Groups] returns the log that all groups share. Its LSNs are not indexes, and it refuses holds.
 func (s *Storage) Log() *wal.Log { return s.log }
 
 // Close makes all earlier updates and the commit index durable, and unlocks the directory. If a

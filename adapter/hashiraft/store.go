@@ -212,7 +212,7 @@ func (s *Store) resume() (err error) {
 }
 
 // Log returns the log of the store, for metrics and checkpoints. Appends and truncations return
-// [wal.ErrOwned]. Do not close the log. After [OpenStream] it is the log of the whole set.
+// [wal.ErrOwned]. Do not close the log. After [OpenStream] it is the log of the whole set, and refuses holds.
 func (s *Store) Log() *wal.Log { return s.log.walLog() }
 
 // Close makes the deletion of a suffix durable, if one is pending, and closes the log. Afterwards

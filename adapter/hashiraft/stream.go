@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 )
@@ -132,7 +133,9 @@ func (st *stream) Close() error {
 	return nil
 }
 
-func (st *stream) walLog() *wal.Log { return st.set.Log() }
+func (st *stream) walLog() *wal.Log { return owner.LendWithoutHolds(st.set.Log(), errHoldOnStream) }
+
+var errHoldOnStream = fmt.Errorf("hashiraft: %w: no hold keeps the entries of a stream: raise raft's TrailingLogs instead", wal.ErrOwned)
 
 func (st *stream) nextBatch() batch {
 	if st.batch == nil {

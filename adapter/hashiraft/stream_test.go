@@ -40,7 +40,8 @@ func TestClosedStoreLeavesTheOthersAlone(t *testing.T) {
 	s.add(10, 10, 1).losePower().has(entries(1, 10, 1))
 	require.Zero(t, must(s.GetUint64(keyTerm)))
 	require.EqualValues(t, 2, must(s.beside("b").has(entries(5, 6, 2)).GetUint64(keyTerm)))
-	require.Same(t, s.set.Log(), s.Log())
+	require.Equal(t, s.set.Log().Segments(), s.Log().Segments())
+	require.ErrorIs(t, second(s.Log().Hold("reader", 1)), wal.ErrOwned)
 }
 
 func TestStreamHasOneStoreAtATime(t *testing.T) {

@@ -2,19 +2,19 @@ package wal
 
 import (
 	"cmp"
-	"log/slog"
 	"os"
 	"path/filepath"
 
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/warnings"
 )
 
 // guard makes tidwall/wal refuse the directory of an open log. A full disk is no error: the program must start to free space.
 func (o *Options) guard(dir string) error {
 	err := kind.Tidwall.Guard(cmp.Or(o.Log.FS, vfs.OS()), dir)
 	if vfs.IsFull(err) {
-		cmp.Or(o.Log.Logger, slog.Default()).Warn("tidwall: until the next Open, tidwall/wal may begin an empty log in this directory", "err", err)
+		warnings.OrDefault(o.Log.Logger).Warn("tidwall: until the next Open, tidwall/wal may begin an empty log in this directory", "err", err)
 		return nil
 	}
 	if err == nil && o.Log.FS == nil {
