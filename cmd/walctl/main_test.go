@@ -2,6 +2,7 @@ package main
 
 import (
 	"flag"
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -50,6 +51,7 @@ func TestJournalThatCannotBeReadFailsTheCommand(t *testing.T) {
 }
 
 func TestMain(m *testing.M) {
+	slog.SetLogLoggerLevel(slog.LevelError + 1) // the tests cause trouble on purpose
 	flag.Parse()
 	if flag.Lookup("test.bench").Value.String() == "" { // a benchmark reports the size of the heap
 		testheap.Pad(16 << 20)

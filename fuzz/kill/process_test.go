@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"os/exec"
 	"runtime"
@@ -32,6 +33,7 @@ type job struct {
 }
 
 func TestMain(m *testing.M) {
+	slog.SetLogLoggerLevel(slog.LevelError + 1) // the tests cause trouble on purpose
 	if text := os.Getenv(workEnv); text != "" {
 		os.Exit(work(text))
 	}

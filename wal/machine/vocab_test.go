@@ -20,6 +20,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	slog.SetLogLoggerLevel(slog.LevelError + 1) // the tests cause trouble on purpose
 	testheap.Pad(16 << 20)
 	m.Run()
 }

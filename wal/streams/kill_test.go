@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -22,6 +23,7 @@ import (
 var killRounds = flag.Int("kill.rounds", 0, "how often TestKilledProcessLosesNothing kills a process; 0: as -scale says")
 
 func TestMain(m *testing.M) {
+	slog.SetLogLoggerLevel(slog.LevelError + 1) // the tests cause trouble on purpose
 	testheap.Pad(16 << 20)
 	child.Main(m, func(args []string) error {
 		round, err := strconv.Atoi(args[1])
