@@ -14,7 +14,7 @@ import (
 // dumpCheckpoint opens the checkpoint as a power loss would leave it.
 func dumpCheckpoint(t *testing.T, d *waltest.Disk) string {
 	t.Helper()
-	s, err := etcdraft.Open("copy", on(d.State().Oldest().Disk()))
+	s, err := etcdraft.Open("copy", accepting(d.State().Oldest().Disk()))
 	require.NoError(t, err)
 	defer s.Close()
 	return dump(s)

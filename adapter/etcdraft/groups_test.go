@@ -52,7 +52,7 @@ func (g many) states() map[string]string {
 // durableStates returns what a power loss would leave in dir now.
 func durableStates(t testing.TB, dir string, d *waltest.Disk) map[string]string {
 	t.Helper()
-	return openMany(t, dir, on(d.State().Oldest().Disk())).states()
+	return openMany(t, dir, accepting(d.State().Oldest().Disk())).states()
 }
 
 func sized(index uint64, size int) update {
@@ -191,7 +191,7 @@ func TestCheckpointOfGroupsHasTheSnapshotsOfOneMoment(t *testing.T) {
 	require.ErrorIs(t, g.Checkpoint("copy"), fs.ErrExist)
 	for _, m := range moments {
 		if d := m.Newest().Disk(); errOf(d.Stat("copy")) == nil {
-			require.Equal(t, want, openMany(t, "copy", on(d)).states())
+			require.Equal(t, want, openMany(t, "copy", accepting(d)).states())
 		}
 	}
 }

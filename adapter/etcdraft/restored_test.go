@@ -16,6 +16,13 @@ import (
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
+// accepting returns the options of a node that may start from a copy.
+func accepting(d *waltest.Disk) *etcdraft.Options {
+	o := on(d)
+	o.AcceptRestored = true
+	return o
+}
+
 func TestNodeStartsFromARestoredLogOnlyWithAcceptRestored(t *testing.T) {
 	onBoth(t, func(t *testing.T, k kind) {
 		s, _ := k.filled(t, update{Entries: entries(1, 1, 1)})
@@ -25,9 +32,7 @@ func TestNodeStartsFromARestoredLogOnlyWithAcceptRestored(t *testing.T) {
 		for range 2 {
 			require.ErrorIs(t, errOf(k.try(on(disk))), wal.ErrRestored)
 		}
-		accepting := on(disk)
-		accepting.AcceptRestored = true
-		require.NoError(t, k.open(t, accepting).Close())
+		require.NoError(t, k.open(t, accepting(disk)).Close())
 		require.Equal(t, dump(s), dump(k.open(t, on(disk))), "a later start needs no option")
 	})
 }
@@ -65,9 +70,7 @@ func TestNodeFromABackupNeedsOneConsentAndIsDurable(t *testing.T) {
 		require.NoError(t, d.Rename(dir, "old"))
 		cp(d, "copy")
 		require.ErrorIs(t, errOf(k.try(on(d))), wal.ErrRestored)
-		accepting := on(d)
-		accepting.AcceptRestored = true
-		k.open(t, accepting)
+		k.open(t, accepting(d))
 		require.Equal(t, want, dump(k.open(t, on(d.State().Oldest().Disk()))))
 		require.Equal(t, 1, strings.Count(lines.String(), "join again as a new node"), "the start from a backup is silent")
 	})
@@ -91,8 +94,7 @@ func TestBackupOverANodeDeletesNoSnapshot(t *testing.T) {
 		newer := snapshotFiles(d)[0]
 		cp(d, "copy")
 		var lines strings.Builder
-		o := on(d)
-		o.AcceptRestored = true
+		o := accepting(d)
 		o.Log.Logger = slog.New(slog.NewTextHandler(&lines, nil))
 		require.NoError(t, k.open(t, o).Close())
 		require.NoError(t, errOf(d.Stat(newer+".quarantined")), "the newer snapshot is deleted")
