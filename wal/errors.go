@@ -59,7 +59,8 @@ var (
 	ErrLocked = errors.New("wal: the log is open elsewhere")
 
 	// ErrOwned: the log belongs to a set of streams, a journal, a machine, a queue or an adapter, or the stream belongs
-	// to a machine. Only the owner may write to it. The text names the right call. Nothing has changed.
+	// to a machine. Only the owner may write to it, or copy a state that lies partly outside of the log. The text names
+	// the right call. Nothing has changed.
 	ErrOwned = errors.New("the log has another owner")
 
 	// ErrNeedsJournal: the log was not closed, and its newest records may be only in a journal of package

@@ -2,10 +2,12 @@ package main
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/testkit/codectest"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
@@ -66,6 +68,20 @@ func TestEncryptedSetWithoutAStoreIsWhole(t *testing.T) {
 		require.Contains(t, text, "exit 0")
 		require.NotContains(t, text, "no whole backup")
 	}
+}
+
+func TestCompressedSetIsJudgedWithoutADecompressor(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	fsys := memfs.NewMem()
+	codec := must(wal.NewCodec(wal.CodecOptions{Compressor: codectest.Runs{}}))
+	set := must(streams.Open(dir, &streams.Options{Log: wal.Options{FS: fsys, Codec: codec}}))
+	defer set.Close()
+	long := strings.Repeat("x", 5000)
+	st := must(set.Create("plain", 1))
+	require.NoError(t, errors.Join(st.SetMeta([]byte(long)), second(st.Append([]byte(long)))))
+	succeeds(t, fsys, "backup", dir, "copy")
+	runStore(t, "a", machine.Options{Set: set}, 0, long)
+	answers(t, fsys, "backup log copy", exitError, "a machine's Store")
 }
 
 func TestCopyOfTheLogAloneRepairsAMachineWithAStore(t *testing.T) {
