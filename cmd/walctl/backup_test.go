@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"log/slog"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -20,6 +21,7 @@ import (
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/archive"
 )
 
 func TestBackupOfARaftNodeHasItsSnapshot(t *testing.T) {
@@ -236,3 +238,15 @@ func TestBackupSharesNoFileWithTheLog(t *testing.T) {
 }
 
 func second[T any](_ T, err error) error { return err }
+
+func TestBackupLeavesTheHoldOfAnArchiveOut(t *testing.T) {
+	fsys := memfs.NewMem()
+	l := open(t, fsys)
+	a := must(archive.Start(l, archive.Dir(t.TempDir()), &archive.Options{Logger: slog.New(slog.DiscardHandler)}))
+	appendAll(t, l, "one")
+	require.NoError(t, errors.Join(a.Close(t.Context()), l.Close()))
+	r := walctl(fsys, "", "backup", dir, "copy")
+	require.Zero(t, r.exit)
+	require.Empty(t, r.errors)
+	require.Equal(t, []string{segment.Name(1), "FRONT", "LOCK"}, must(fsys.List("copy")))
+}
