@@ -109,6 +109,23 @@ func TestLogKeepsNoSegmentThatItsArchiveHas(t *testing.T) {
 	})
 }
 
+func TestLogKeepsNothingOnceItsClosedArchiveHasEachByte(t *testing.T) {
+	for _, later := range []int{0, 1} {
+		scenario(t, func(t *testing.T, m *machine) {
+			m.write(10)
+			pass(time.Second) // the log ends its records with a mark
+			m.ok(m.archiver.Close(t.Context()))
+			m.write(later)
+			m.ok(m.Close())
+			m.open()
+			m.write(1)
+			m.ok(m.TruncateFront(m.LastLSN()))
+			require.Len(t, m.Segments(), 1+later)
+			m.catchesUp()
+		})
+	}
+}
+
 func TestFirstStartGoesOnAfterACrashAtEachStep(t *testing.T) {
 	for step, killed := 0, true; killed; step++ {
 		synctest.Test(t, func(t *testing.T) {

@@ -143,7 +143,11 @@ func (a *Archiver) reached(img *inner.Image) {
 	a.writer.joined = true
 	a.log.ForgetExcess()
 	a.progress.reached(a.writer.tip, img.Epoch)
-	err := a.log.Release(a.writer.head.ID, a.writer.tip.End.ID)
+	end := a.writer.tip.End
+	if !a.writer.closing.Load() { // the mark would change with each upload
+		end.Length = 0
+	}
+	err := a.log.Release(a.writer.head.ID, end.ID, end.Length)
 	a.storeMark()
 	if err != nil && !errors.Is(err, wal.ErrClosed) {
 		a.opts.Logger.Warn("archive: the log could not drop the segments that it has kept for the archive", "err", err)

@@ -1,6 +1,6 @@
 // Package holdmark has the file by which a log remembers its archive. The file is empty, and its name says everything:
 //
-//	HOLD-archive-ID-VERSION-FROM-MOST
+//	HOLD-archive-ID-VERSION-FROM-LENGTH-MOST
 //
 // The parts are the fields of [Mark], and the numbers are decimal. A change is one rename. So no crash tears a mark, no bad
 // sector hides it, and it needs no block of a full disk. Releases that do not know the file leave it alone.
@@ -27,12 +27,13 @@ type Mark struct {
 	ID      string // of the archive, in letters and digits; "": none has accepted the log yet
 	Version uint64 // rises as the archive goes on, so an older copy of the directory has a lower one
 	From    uint64 // id of the oldest segment that the archive may lack
+	Length  int64  // the archive has at least that many bytes of it
 	Most    int64  // the most bytes that the log keeps for the archive; 0: no limit
 }
 
 // Name returns the name of the file.
 func (m Mark) Name() string {
-	return fmt.Sprintf("%s%s-%d-%d-%d", prefix, m.ID, m.Version, m.From, m.Most)
+	return fmt.Sprintf("%s%s-%d-%d-%d-%d", prefix, m.ID, m.Version, m.From, m.Length, m.Most)
 }
 
 // IsName reports whether a file with that name is a mark. It may be a damaged one.
@@ -42,7 +43,7 @@ func IsName(name string) bool { return strings.HasPrefix(name, prefix) }
 func parse(name string) (m Mark) {
 	id, numbers, _ := strings.Cut(strings.TrimPrefix(name, prefix), "-")
 	m.ID = id
-	_, err := fmt.Sscanf(numbers, "%d-%d-%d", &m.Version, &m.From, &m.Most)
+	_, err := fmt.Sscanf(numbers, "%d-%d-%d-%d", &m.Version, &m.From, &m.Length, &m.Most)
 	if err != nil || m.Most < 0 || m.Name() != name {
 		return Mark{}
 	}

@@ -16,15 +16,38 @@ import (
 // Unlike a Hold, it lets the first LSN move. It names a segment and not an LSN, since ids only rise. So it
 // also covers the records that follow a truncation at the back or a reset.
 type SegmentHold struct {
-	From     atomic.Uint64 // id of the oldest segment that it keeps
-	Name     string        // of the holder, for people
+	Copied   atomic.Pointer[Place] // the copy has all bytes before it
+	Name     string                // of the holder, for people
 	Since    time.Time
 	Exceeded atomic.Bool  // the log has dropped segments, since they had more than Most bytes
 	Most     atomic.Int64 // bytes; it keeps the newest segments that fit; 0: no limit
 }
 
+// Place is an offset in a segment.
+type Place struct {
+	ID     uint64
+	Length int64
+}
+
 // NewSegmentHold returns a hold of all segments.
-func NewSegmentHold(name string) *SegmentHold { return &SegmentHold{Name: name, Since: time.Now()} }
+func NewSegmentHold(name string) *SegmentHold {
+	h := &SegmentHold{Name: name, Since: time.Now()}
+	h.Copied.Store(new(Place))
+	return h
+}
+
+// From returns the index of the oldest segment in l that the copy may lack. It does no I/O.
+func (h *SegmentHold) From(l List) int {
+	copied := h.Copied.Load()
+	at := l.From(copied.ID)
+	if at+1 >= len(l) || l[at].ID != copied.ID || l[at].Written { // a segment of this run may have marks beyond its End
+		return at
+	}
+	if end := l[at].End.Load(); end != 0 && end <= copied.Length {
+		return at + 1
+	}
+	return at
+}
 
 // SegmentHolds has the holds of a chain. It is safe for concurrent use.
 type SegmentHolds struct {
@@ -64,10 +87,13 @@ func (hs *SegmentHolds) Oldest(l List, needed int) int {
 	return oldest
 }
 
-// oldest gives up old segments before new ones. At first, From is 0 until the holder knows how far its copy reaches,
+// oldest gives up old segments before new ones. At first, Copied is zero until the holder knows how far its copy reaches,
 // and that copy most likely has the old ones.
 func (h *SegmentHold) oldest(l List, needed int) int {
-	from, size := l.From(h.From.Load()), int64(0)
+	if at := h.From(l); at < needed {
+		_ = l.Load(at) // so that From sees where it ends
+	}
+	from, size := h.From(l), int64(0)
 	most := h.Most.Load()
 	for at := needed - 1; at >= from && most > 0; at-- {
 		_ = l.Load(at) // the holder reports a segment that cannot be read
@@ -83,11 +109,16 @@ func (h *SegmentHold) oldest(l List, needed int) int {
 // Spent returns the segments before the one with the first record. Only a SegmentHold needs them.
 func (c *Chain) Spent() List {
 	list := *c.List()
-	at, err := list.At(c.First.Load())
+	return list[:list.spent(c.First.Load())]
+}
+
+// spent returns the number of segments before the one with record first, or 0 if that is not known.
+func (l List) spent(first LSN) int {
+	at, err := l.At(first)
 	if err != nil && !errors.Is(err, segment.ErrUnreadable) { // otherwise at may be a segment too early
-		return nil
+		return 0
 	}
-	return list[:at]
+	return at
 }
 
 // HeldBytes returns the bytes of the segments that the chain has only for a SegmentHold. It does no I/O, so it leaves out
@@ -96,7 +127,7 @@ func (c *Chain) HeldBytes() (size int64) {
 	list, first := *c.List(), c.First.Load()
 	from := len(list)
 	for _, h := range c.Holds.All() {
-		from = min(from, list.From(h.From.Load()))
+		from = min(from, h.From(list))
 	}
 	for at := from; at+1 < len(list); at++ {
 		if next := list[at+1]; next.loaded.Load() && next.Base() <= first {
@@ -106,13 +137,14 @@ func (c *Chain) HeldBytes() (size int64) {
 	return size
 }
 
-// LoadHeld loads the segments that the chain has only for h. The holder reports one that cannot be read.
-func (c *Chain) LoadHeld(h *SegmentHold) {
+// LoadHeld loads and returns the segments that the chain has only for h. The holder reports one that cannot be read.
+func (c *Chain) LoadHeld(h *SegmentHold) List {
 	list := *c.List()
-	needed, _ := list.At(c.First.Load())
-	for at := list.From(h.From.Load()); at < needed; at++ {
+	needed := list.spent(c.First.Load())
+	for at := h.From(list); at < needed; at++ {
 		_ = list.Load(at)
 	}
+	return list[min(h.From(list), needed):needed]
 }
 
 // HeldNote returns what the error for a full disk adds about HeldBytes, or "".

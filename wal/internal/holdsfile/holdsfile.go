@@ -155,11 +155,8 @@ func (f *File) warnIfUnattended() {
 // that HeldBytes of the chain counts them.
 func (f *File) segmentHolds() (list []segment.Hold) {
 	for _, h := range f.chain.Holds.All() {
-		spent := f.chain.Spent()
-		at := spent.From(h.From.Load())
-		f.chain.LoadHeld(h)
-		if at < len(spent) && spent[at].LoadHead() == nil {
-			list = append(list, segment.Hold{LSN: spent[at].Base(), Since: h.Since, Name: h.Name})
+		if held := f.chain.LoadHeld(h); len(held) > 0 && held[0].LoadHead() == nil {
+			list = append(list, segment.Hold{LSN: held[0].Base(), Since: h.Since, Name: h.Name})
 		}
 	}
 	return list

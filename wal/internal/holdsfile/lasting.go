@@ -74,7 +74,7 @@ func (l *Lasting) change(f func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f()
-	l.hold.From.Store(l.mu.now.From)
+	l.hold.Copied.Store(&chain.Place{ID: l.mu.now.From, Length: l.mu.now.Length})
 	l.hold.Most.Store(l.mu.now.Most)
 	if l.mu.awaits || l.mu.copiers > 0 || l.mu.now.marked {
 		l.chain.Holds.Add(l.hold)
@@ -130,11 +130,12 @@ func (l *Lasting) Bind(id string, above uint64) (ok bool) {
 	return ok
 }
 
-// Advance notes that the copy with that id has all segments before from.
-func (l *Lasting) Advance(id string, from uint64) {
+// Advance notes that the copy with that id has all bytes before to. Within one segment the mark only moves forward.
+func (l *Lasting) Advance(id string, to chain.Place) {
 	l.change(func() {
-		if m := &l.mu.now; m.ID == id && m.From != from {
-			m.From = from
+		if m := &l.mu.now; m.ID == id && (m.From != to.ID || m.Length < to.Length) {
+			m.From = to.ID
+			m.Length = to.Length
 			m.Version++
 		}
 	})

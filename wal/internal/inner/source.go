@@ -6,6 +6,7 @@ import (
 	"github.com/tidemark/tidemark/internal/format/holdmark"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/internal/chain"
 )
 
 // Source shows a log to one continuous copy: as segments with their bytes, where the public methods show records. A writable
@@ -95,12 +96,13 @@ func (s *Source) StoreMark() (holdmark.Mark, error) {
 	return stored, err
 }
 
-// Release says that the copy with that id has all segments before from. If the log has only held them, it drops them now.
-func (s *Source) Release(id string, from uint64) error {
+// Release says that the copy with that id has all segments before from, and length bytes of that one. If the log has only held
+// those segments, it drops them now. The caller then calls StoreMark.
+func (s *Source) Release(id string, from uint64, length int64) error {
 	if s.IsReadOnly() {
 		return nil
 	}
-	s.lasting.Advance(id, from)
+	s.lasting.Advance(id, chain.Place{ID: from, Length: length})
 	if spent := s.chain.Spent(); len(spent) == 0 || spent[0].ID >= from {
 		return nil
 	}

@@ -58,8 +58,8 @@ func (l *Log) GainAt(first segment.LSN) (g Gain) {
 
 // AwaitsCopy reports whether the log has its oldest segment only because a [Source] has not released it.
 func (l *Log) AwaitsCopy() bool {
-	spent := l.chain.Spent()
-	return len(spent) > 0 && slices.ContainsFunc(l.chain.Holds.All(), func(h *chain.SegmentHold) bool { return h.From.Load() <= spent[0].ID })
+	spent, list := l.chain.Spent(), *l.chain.List()
+	return len(spent) > 0 && slices.ContainsFunc(l.chain.Holds.All(), func(h *chain.SegmentHold) bool { return h.From(list) == 0 })
 }
 
 // Size is the size of the records from one LSN on.
