@@ -147,7 +147,7 @@ func TestBadRestoreIsRefused(t *testing.T) {
 	want := s.state()
 	s.exits(1, "it has log, want an empty or new directory", "restore")
 	site{t, s.archive, s.archive}.exits(1, "want an empty or new directory", "restore")
-	site{t, s.dir, ""}.exits(2, "restore needs -archive", "restore")
+	site{t, s.dir, ""}.exits(2, "want a path", "restore")
 	s.exits(2, "-time", "restore -time noon")
 	s.exits(2, "-lsn", "restore -lsn 0")
 	s.exits(2, "does not take 1 arguments", "restore 1")
