@@ -101,6 +101,7 @@ func TestStoredLogGoesOnWithItsArchive(t *testing.T) {
 		remembers      bool
 	}{
 		{"1a442383-lagging", "e7a7581b921e8f99c4a11231c3a2f5fef656b91b48b6e8b39afa1229039b869f", false},
+		{"6202eeb9-hold", "7d36bc506cd8d3dcd1852dbb6428607879cb90234c4ed8a2e8b2162ade6fab26", true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			root := sample.Unpack(t, c.name, c.checksum)
