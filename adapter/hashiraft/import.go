@@ -64,7 +64,8 @@ type Imported struct {
 // If Import returns nil, the store is complete and durable. After an error or a crash, call Import
 // again. Until then, [Open] returns [ErrIncomplete]. If the copy had not even begun, there is no
 // store, and Open creates an empty one unless MustExist is set. If dir already has a store, Import
-// only compares it with the source. If they differ, the error is fs.ErrExist.
+// only compares it with the source. If they differ, the error is fs.ErrExist. For a restored
+// store it is [wal.ErrRestored].
 //
 // If ctx ends while the disk hangs, Import waits only for a call of src that has begun. It makes no more.
 //
@@ -76,6 +77,7 @@ func Import(ctx context.Context, dir string, src Source, opts *ImportOptions) (_
 	}
 	o := *cmp.Or(opts, &ImportOptions{})
 	o.Log.FilePerm = cmp.Or(o.Log.FilePerm, 0o600) // dir may be open to more users than the source
+	o.Log.RefuseRestored = true                    // or Import would end the mark of a copy in dir
 	o.Keys = slices.Clone(o.Keys)
 	o.Uint64Keys = slices.Clone(o.Uint64Keys)
 	var result Imported

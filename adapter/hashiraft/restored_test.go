@@ -73,3 +73,16 @@ func TestStoreFromABackupNeedsOneConsent(t *testing.T) {
 		require.Equal(t, 1, strings.Count(lines.String(), "join again as a new node"), name)
 	}
 }
+
+// A start script may run the migration each time.
+func TestImportLeavesTheMarkOfACopy(t *testing.T) {
+	o := wal.Options{FS: wal.NewMemFS()}
+	src := source(t, 1, 9)
+	must(Import(t.Context(), "node", src, &ImportOptions{Log: o}))
+	s := must(Open("node", nil, &Options{Log: o}))
+	must(s.Log().Checkpoint("copy"))
+	require.NoError(t, s.Close())
+
+	require.ErrorIs(t, second(Import(t.Context(), "copy", src, &ImportOptions{Log: o})), wal.ErrRestored)
+	require.ErrorIs(t, second(Open("copy", nil, &Options{Log: o})), wal.ErrRestored)
+}
