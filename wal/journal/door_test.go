@@ -310,6 +310,8 @@ func TestMissingOrOtherJournalNeedsAcceptLoss(t *testing.T) {
 		r.stop()
 		r.options.AcceptLoss = true
 		r.start()
+		_, err = wal.Open(logDir(0), &wal.Options{FS: r.FS(), RefuseRestored: true})
+		require.ErrorIs(r, err, wal.ErrRestored, "a raft node may have lost its vote")
 		r.fill(0, "c")
 	})
 }

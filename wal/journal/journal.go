@@ -61,7 +61,8 @@ type Options struct {
 	MustExist bool
 
 	// AcceptLoss lets logs open that were not closed, although their journal is missing or is another
-	// one. They may lack acknowledged records. Without it, Open and wal.Open refuse them.
+	// one. They may lack acknowledged records, and so count as restored: see wal.Options.RefuseRestored.
+	// Without it, Open and wal.Open refuse them.
 	AcceptLoss bool
 
 	// KeepFree is the number of bytes on the disk that the journal leaves free. With less space, each

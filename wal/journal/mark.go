@@ -39,6 +39,9 @@ func (j *Journal) admit(lock vfs.LockedDir, dir, mark string) error {
 		if !j.options.AcceptLoss {
 			return redo.Separated(dir)
 		}
+		if err := restoremark.Set(lock, dir); err != nil {
+			return err
+		}
 		j.options.Logger.Warn("journal: a log was left open with another journal or path, and may lack its newest records", "dir", dir)
 	}
 	if had != "" {
