@@ -25,14 +25,13 @@ type admission struct {
 	journaled       bool        // the file system has dealt with the journals above dir
 	refusesRestored bool
 	covered         LSN  // Options.CoveredLSN
-	givesUp         bool // the caller has asked to give up records
 	asked           bool // askJournals has run
 	marked          bool // keepMark has made the file
 }
 
 func newAdmission(dir string, o Options, lock vfs.LockedDir) *admission {
 	return &admission{dir: dir, fs: o.FS, owns: owner.Granted(&o.grants), refusesRestored: o.RefuseRestored,
-		covered: o.CoveredLSN, givesUp: o.Recovery == PointInTime,
+		covered:   o.CoveredLSN,
 		journaled: vfs.KnowsJournals(o.FS) || vfs.KnowsJournals(lock)}
 }
 

@@ -168,6 +168,7 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	l := newLog(dir, o)
 	l.watch(disk, o.StuckAfter)
 	l.note(plan)
+	l.report.Copy = l.report.Copy || admission.marked
 	l.chain.Show(l.chain.NewSegments(plan.Chain), plan, meta)
 	l.chain.Durable.Store(plan.Next - 1) // Settle has synced everything
 	lasting := holdsfile.NewLasting(lock, dir, l.chain, plan.Report.Strays, o.AwaitArchive)
@@ -230,7 +231,7 @@ func settle(dir string, o Options, lock vfs.LockedDir, admission *admission) (pl
 		if err != nil || p.Refusal() != nil {
 			return err
 		}
-		return admission.keepMark(p)
+		return admission.keepMark(p, givesUp)
 	}
 	plan, err = recovery.SettleIf(recovery.Config{FS: lock, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN,
 		KeepLSNs: !o.ReuseLSNs, CoveredLSN: o.CoveredLSN, PassDamage: o.PassDamage}, admit)

@@ -17,10 +17,14 @@ func isMarked(plan *recovery.Plan) bool { return restoremark.Has(plan.Front, pla
 
 // refuseMarked returns ErrRestored if the caller must not go on from an earlier state.
 func (a *admission) refuseMarked(plan *recovery.Plan) error {
-	if a.refusesRestored && isMarked(plan) {
+	exists := plan.Exists || len(plan.Chain) > 0 // "rm DIR/*" leaves the hidden files
+	if !exists || !isMarked(plan) {
+		return nil
+	}
+	if a.refusesRestored {
 		return fmt.Errorf("%w: %s. %s", ErrRestored, a.dir, kind.OfPlan(plan).Refusal(a.dir))
 	}
-	if !isMarked(plan) || a.covered < plan.Next || a.givesUp {
+	if a.covered < plan.Next || a.owns&owner.Tool != 0 {
 		return nil
 	}
 	isChosen, err := restoremark.IsChosenPoint(a.fs, a.dir)
@@ -37,12 +41,14 @@ func (a *admission) keepsMark() bool {
 }
 
 // keepMark makes the mark durable in its file, before Open removes the evidence from FRONT or from the newest segment.
-func (a *admission) keepMark(plan *recovery.Plan) error {
-	if a.marked || !a.keepsMark() || !plan.Front.Ended && !plan.Report.EndUnknown {
+// givesUp says that the recovery ends the log at its damage.
+func (a *admission) keepMark(plan *recovery.Plan, givesUp bool) error {
+	needsFile := plan.Front.Ended || givesUp
+	if a.marked || !a.keepsMark() || !needsFile && !plan.Report.EndUnknown {
 		return nil
 	}
 	err := restoremark.Set(a.fs, a.dir)
-	if vfs.IsFull(err) && !plan.Front.Ended { // a damaged queue opens on a full disk, and has the report
+	if vfs.IsFull(err) && !needsFile { // a damaged queue opens on a full disk, and has the report
 		return nil
 	}
 	if vfs.IsFull(err) {

@@ -9,7 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/queue"
 	"github.com/tidemark/tidemark/wal/streams"
@@ -110,6 +112,9 @@ func TestNoCopyOfAQueueGivesAnIDTwice(t *testing.T) {
 			id := put("copy", "new")
 			require.Greater(t, id, lost)
 			require.Equal(t, "oldnew", succeeds(t, fsys, "cat", "copy", "1", fmt.Sprint(id)))
+			r := walctl(fsys, "", "cat", "copy", fmt.Sprint(lost))
+			require.Equal(t, exitError, r.exit, "the ID of a lost item names no other")
+			require.Contains(t, r.errors, fmt.Sprint(id))
 		})
 	}
 }
@@ -124,6 +129,7 @@ func TestANewerSnapshotDoesNotUndoARestore(t *testing.T) {
 			makeCopy(t, fsys)
 			succeeds(t, fsys, "truncate", "-before", "2", "copy")
 			newer := wal.Options{FS: fsys, CoveredLSN: 7}
+			require.ErrorIs(t, openAndClose("copy", wal.Options{FS: fsys, CoveredLSN: 7, Recovery: wal.PointInTime}), wal.ErrRestored)
 			refusal := openAndClose("copy", newer)
 			require.Equal(t, "four", succeeds(t, fsys, "cat", "copy", "4"))
 			obeyRefusal(t, fsys, refusal)
@@ -150,4 +156,46 @@ func TestAcceptSaysWhetherThereWasAMark(t *testing.T) {
 	fsys := voter(t)
 	succeeds(t, fsys, "backup", dir, "copy")
 	golden(t, "accept", session(fsys, "accept log", "accept copy", "accept -json copy", "accept missing"))
+}
+
+func TestTheRefusalOfAQueueNamesAStepThatWorks(t *testing.T) {
+	fsys := wal.NewMemFS()
+	start := func(dir string, refuses bool) error {
+		q, err := queue.Open(dir, &queue.Options{Log: wal.Options{FS: fsys, RefuseRestored: refuses}})
+		if err != nil {
+			return err
+		}
+		return q.Close()
+	}
+	require.NoError(t, start(dir, true))
+	succeeds(t, fsys, "backup", dir, "copy")
+	require.ErrorContains(t, start("copy", true), "open it once without Options.RefuseRestored")
+	require.NoError(t, start("copy", false))
+	require.NoError(t, start("copy", true))
+}
+
+// "rm DIR/*" leaves hidden files.
+func TestANewNodeStartsBesideTheMarkOfItsRemovedLog(t *testing.T) {
+	fsys := wal.NewMemFS()
+	require.NoError(t, errors.Join(fsys.Mkdir(dir), restoremark.Set(fsys, dir)))
+	for range 2 {
+		require.NoError(t, startNode(fsys, dir))
+	}
+}
+
+func TestARaftNodeRefusesASetThatHasEndedAtItsDamage(t *testing.T) {
+	fsys := memfs.NewMem()
+	set := must(streams.Open(dir, &streams.Options{Log: wal.Options{FS: fsys}}))
+	var b streams.Batch
+	b.Create("a", 1).SetMeta([]byte(metaOf["hashiraft"]))
+	require.NoError(t, set.AppendBatch(&b))
+	must(set.Streams()[0].Append([]byte("an entry")))
+	require.NoError(t, set.Close())
+	spoil(t, fsys, "an entry")
+
+	for _, o := range []wal.Options{{FS: fsys, Recovery: wal.PointInTime, ReuseLSNs: true}, {FS: fsys}} {
+		set := must(streams.Open(dir, &streams.Options{Log: o}))
+		require.ErrorIs(t, set.CheckRestored(set.Streams()...), wal.ErrRestored)
+		require.NoError(t, set.Close())
+	}
 }

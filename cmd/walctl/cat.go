@@ -80,8 +80,11 @@ func runCat(ctx context.Context, out printer, log content.Log, stream string, ar
 	if records.IsSet {
 		out.warn("%s is a set of streams: without -stream, cat writes the ops in its log", log.Path)
 	}
-	return catRecords(out, lsns, func(lsn segment.LSN) (catLine, error) {
-		lsn = records.LSNOf(lsn)
+	return catRecords(out, lsns, func(n segment.LSN) (catLine, error) {
+		lsn, err := records.LSNOf(n)
+		if err != nil {
+			return catLine{}, err
+		}
 		data, err := records.Read(ctx, lsn)
 		line := catLine{LSN: lsn, Data: data}
 		if err == nil && records.IsQueue {

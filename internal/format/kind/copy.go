@@ -11,6 +11,8 @@ func (k *Kind) Refusal(dir string) string {
 	switch {
 	case k.HasStreams:
 		node = "If the set has a raft node, that node"
+	case k.OnCopy == Adapts: // only the owner may end its mark
+		return "To go on from this earlier state, open it once without Options.RefuseRestored"
 	case k.OnCopy != Stops:
 		return "To go on from this earlier state, " + Accept(dir)
 	}

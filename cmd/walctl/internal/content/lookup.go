@@ -3,6 +3,7 @@ package content
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/internal/format/queuefmt"
@@ -38,12 +39,13 @@ func (l Log) Lookup(ctx context.Context) (*Lookup, error) {
 	return &Lookup{IsQueue: l.IsQueue(ctx, nil), log: l}, nil
 }
 
-// LSNOf returns the LSN of the item with the ID n. If n is no such ID, it is an LSN already.
-func (l *Lookup) LSNOf(n segment.LSN) segment.LSN {
-	if lsn, ok := l.skips.LSN(n); ok {
-		return lsn
+// LSNOf returns the LSN of the item with the ID n. In other logs than a queue, that is n.
+func (l *Lookup) LSNOf(n segment.LSN) (segment.LSN, error) {
+	lsn, ok := l.skips.LSN(n)
+	if !ok {
+		return 0, fmt.Errorf("%w: the queue has skipped that ID. If you mean the LSN, pass its ID, %d", wal.ErrNotFound, l.skips.ID(n))
 	}
-	return n
+	return lsn, nil
 }
 
 // Close closes the log.
