@@ -120,6 +120,7 @@ type world struct {
 	add        func([]byte) error
 	addAsync   func([]byte) error // nil: the subject has none
 	truncate   func()
+	spared     wal.LSN // records that truncate leaves
 	save       func() error
 	checkpoint func() error
 	stored     func() [][]byte
@@ -127,7 +128,7 @@ type world struct {
 }
 
 func newWorld(t *testing.T, on subject) *world {
-	w := &world{t: t, disk: waltest.New(4096), healed: make(chan struct{})}
+	w := &world{t: t, disk: waltest.New(4096), healed: make(chan struct{}), spared: 3}
 	w.fs = vfs.Wrap(w.disk.FS(), w.serve)
 	on.open(w, wal.Options{FS: w.fs, SegmentSize: 64 << 10, Logger: slog.New(slog.DiscardHandler)})
 	for range records {
@@ -291,7 +292,7 @@ func (w *world) openLog(o wal.Options) {
 	w.closers = append(w.closers, l.Close)
 	w.add = func(data []byte) error { return errOf(l.Append(data)) }
 	w.addAsync = func(data []byte) error { return errOf(l.AppendAsync(data)) }
-	w.truncate = func() { _ = l.TruncateFront(l.LastLSN() - 2) }
+	w.truncate = func() { _ = l.TruncateFront(l.LastLSN() + 1 - w.spared) }
 	w.save = func() error { return l.Reclaim(context.Background()) }
 	w.checkpoint = func() error { return errOf(l.Checkpoint("copy")) }
 	w.stored = func() [][]byte { return w.collect(l.Records(l.FirstLSN())) }
@@ -350,7 +351,7 @@ func (w *world) openStream(o wal.Options) {
 		return nil
 	}
 	w.addAsync = func(data []byte) error { return errOf(st.AppendAsync(data)) }
-	w.truncate = func() { _ = st.TruncateFront(st.LastLSN() - 2) }
+	w.truncate = func() { _ = st.TruncateFront(st.LastLSN() + 1 - w.spared) }
 	w.save = func() error { return w.set.Rewrite(context.Background()) }
 	w.checkpoint = func() error { return w.set.Checkpoint("copy") }
 	w.stored = func() [][]byte { return w.collect(st.Records(st.FirstLSN())) }
@@ -412,7 +413,7 @@ func (w *world) openQueue(o wal.Options, policy queue.Policy) {
 		defer cancel()
 		return errOf(q.Put(ctx, data))
 	}
-	w.truncate = func() { _ = w.consumer.DropBefore(q.Log().LastLSN() - 2) }
+	w.truncate = func() { _ = w.consumer.DropBefore(q.Log().LastLSN() + 1 - w.spared) }
 	w.save = func() error { return errOf(q.Consumer("another")) }
 	w.checkpoint = func() error { return errOf(q.Checkpoint("copy")) }
 	w.stored = func() [][]byte { return w.collect(q.Log().Records(q.Log().FirstLSN())) }

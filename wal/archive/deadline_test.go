@@ -170,6 +170,7 @@ type situation struct {
 var situations = []situation{
 	{name: "idle"},
 	{name: "after a truncation", before: func(w *world) { w.truncate() }},
+	{name: "without records", before: func(w *world) { w.spared = 0; w.truncate() }},
 	{name: "on a full disk", before: (*world).fillDisk},
 	{name: "on a full disk after a truncation", before: func(w *world) { w.fillDisk(); w.truncate() }},
 	{name: "behind an append", stuck: func(w *world) { _ = w.add(filler(recordSize)) }},
