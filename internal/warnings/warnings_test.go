@@ -29,27 +29,27 @@ func must[T any](v T, err error) T {
 }
 
 // layers start a program without a Logger, and append the record to the log in the directory of their name.
-var layers = map[string]func(t *testing.T, disk *waltest.Disk) (log *wal.Log, stop func() error){
-	"set": func(t *testing.T, disk *waltest.Disk) (*wal.Log, func() error) {
+var layers = map[string]func(t *testing.T, disk *waltest.Disk, store archive.Store) (log *wal.Log, stop func() error){
+	"set": func(t *testing.T, disk *waltest.Disk, _ archive.Store) (*wal.Log, func() error) {
 		set := must(streams.Open("set", &streams.Options{Log: wal.Options{FS: disk.FS()}}))
 		must(must(set.OpenOrCreate("a", 1)).Append([]byte(record)))
 		return set.Log(), set.Close
 	},
-	"queue": func(t *testing.T, disk *waltest.Disk) (*wal.Log, func() error) {
+	"queue": func(t *testing.T, disk *waltest.Disk, _ archive.Store) (*wal.Log, func() error) {
 		q := must(queue.Open("queue", &queue.Options{Log: wal.Options{FS: disk.FS()}}))
 		must(q.Put(t.Context(), []byte(record)))
 		return q.Log(), q.Close
 	},
-	"journal": func(t *testing.T, disk *waltest.Disk) (*wal.Log, func() error) {
+	"journal": func(t *testing.T, disk *waltest.Disk, _ archive.Store) (*wal.Log, func() error) {
 		j := must(journal.Open(".", &journal.Options{FS: disk.FS(), Sharing: journal.Always}))
 		log := must(wal.Open("log", &wal.Options{FS: j.FS()}))
 		must(log.Append(nil))
 		must(log.Append([]byte(record)))
 		return j.Log(), func() error { return errors.Join(log.Close(), j.Close()) }
 	},
-	"archived": func(t *testing.T, disk *waltest.Disk) (*wal.Log, func() error) {
+	"archived": func(t *testing.T, disk *waltest.Disk, store archive.Store) (*wal.Log, func() error) {
 		log := must(wal.Open("archived", &wal.Options{FS: disk.FS()}))
-		a := must(archive.Start(log, archive.Dir(t.TempDir()), nil))
+		a := must(archive.Start(log, store, nil))
 		must(log.Append([]byte(record)))
 		require.NoError(t, a.Sync(t.Context()))
 		return log, func() error { return errors.Join(a.Close(t.Context()), log.Close()) }
@@ -66,12 +66,12 @@ func defaultLines(t *testing.T) *bytes.Buffer {
 func TestFirstStartAndRestartAfterACrashAreSilent(t *testing.T) {
 	for name, start := range layers {
 		synctest.Test(t, func(t *testing.T) {
-			lines, disk := defaultLines(t), waltest.New(512)
-			_, stop := start(t, disk)
+			lines, disk, store := defaultLines(t), waltest.New(512), archive.Dir(t.TempDir())
+			_, stop := start(t, disk, store)
 			synctest.Wait()
 			crashed := disk.State().Newest().Disk()
 			require.NoError(t, stop())
-			_, stop = start(t, crashed)
+			_, stop = start(t, crashed, store)
 			require.NoError(t, stop())
 			require.Empty(t, lines.String(), name)
 		})
@@ -81,8 +81,8 @@ func TestFirstStartAndRestartAfterACrashAreSilent(t *testing.T) {
 func TestDamageGoesToTheDefaultLogger(t *testing.T) {
 	for name, start := range layers {
 		synctest.Test(t, func(t *testing.T) {
-			lines, disk := defaultLines(t), waltest.New(512)
-			log, stop := start(t, disk)
+			lines, disk, store := defaultLines(t), waltest.New(512), archive.Dir(t.TempDir())
+			log, stop := start(t, disk, store)
 			defer stop()
 			path := segment.Path(name, log.Segments()[0].ID)
 			file := must(disk.FS().Open(path, vfs.ReadWrite))

@@ -1,0 +1,11 @@
+package journal_test
+
+import (
+	"log/slog"
+	"testing"
+)
+
+func TestMain(m *testing.M) {
+	slog.SetLogLoggerLevel(slog.LevelError + 1) // the tests cause trouble on purpose
+	m.Run()
+}
