@@ -39,16 +39,24 @@ func newAdmission(dir string, o Options, lock vfs.LockedDir) *admission {
 func (a *admission) admit(plan *recovery.Plan) error {
 	has := kind.OfPlan(plan)
 	wants := kind.OfGrant(a.owns)
-	switch {
-	case !has.Admits(a.owns):
-		return fmt.Errorf("%w: %s has %s: %s, or set Options.ReadOnly", ErrOwned, a.dir, has.Name, has.HowToOpen)
-	case wants.OnDamage == kind.Passes && wants.BlankMeta != nil && has != wants && !a.mayBecome(wants, plan): // that caller would give up another's records
+	if err := a.checkGrant(has); err != nil {
+		return err
+	}
+	if wants.OnDamage == kind.Passes && wants.BlankMeta != nil && has != wants && !a.mayBecome(wants, plan) { // that caller would give up another's records
 		return fmt.Errorf("%w: the log in %s is no %s: choose another directory", ErrOwned, a.dir, wants.ID)
 	}
 	if err := a.refuseMarked(plan); err != nil {
 		return err
 	}
 	return a.askJournals(plan)
+}
+
+// checkGrant returns ErrOwned unless the caller may write to a log of that kind.
+func (a *admission) checkGrant(has *kind.Kind) error {
+	if has.Admits(a.owns) {
+		return nil
+	}
+	return fmt.Errorf("%w: %s has %s: %s, or set Options.ReadOnly", ErrOwned, a.dir, has.Name, has.HowToOpen)
 }
 
 // mayBecome reports whether a log without a meta of kind k is empty, or has lost all such metas.

@@ -224,6 +224,9 @@ func settle(dir string, o Options, lock vfs.LockedDir, admission *admission) (pl
 			return err
 		}
 		meta, err = o.codec().Admit(p)
+		if err == nil && meta != nil { // adapters up to 227d60c6 encrypt all of it
+			err = admission.checkGrant(kind.Of(meta.Data))
+		}
 		givesUp := o.Recovery == PointInTime && len(p.Report.Corruptions) > 0
 		if err == nil && meta == nil && (p.Report.MetaUnknown || givesUp) {
 			meta = blankMeta(kind.OfGrant(admission.owns), o.codec(), p.Front.First)

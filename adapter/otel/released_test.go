@@ -8,7 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/adapter/compress"
 	"github.com/tidemark/tidemark/internal/testkit/sample"
+	"github.com/tidemark/tidemark/wal"
 )
 
 // Each sample has a plain store, and one with zstd and a key. Both have each kind of record, and a snapshot with several runs.
@@ -20,6 +22,10 @@ func TestReleasedStoresOpenWhole(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := sample.Unpack(t, name, checksum)
 			keys := EncryptionConfig{KeyFile: filepath.Join(dir, "keys")}
+			codec, err := wal.NewCodec(wal.CodecOptions{Keys: wal.KeyFile(keys.KeyFile), Compressor: compress.Zstd()})
+			require.NoError(t, err)
+			_, err = wal.Open(filepath.Join(dir, "encrypted", "exporter_otlp_eu_1_traces-8d6c656f2eacbd1b"), &wal.Options{Codec: codec})
+			require.ErrorIs(t, err, wal.ErrOwned, "only the key shows whose log this is")
 			continueStore(t, Config{Directory: filepath.Join(dir, "plain")})
 			continueStore(t, Config{Directory: filepath.Join(dir, "encrypted"), Encryption: keys})
 		})

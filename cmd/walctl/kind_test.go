@@ -118,3 +118,10 @@ func TestTruncationOfAllEntriesNamesTheOptionThatTidwallNeeds(t *testing.T) {
 	require.NotContains(t, walctl(fsys, "", "truncate", "-before", "6", dir).out, "AllowEmpty")
 	answers(t, fsys, "truncate -before 7 log", exitSound, "AllowEmpty")
 }
+
+func TestTruncationOfAHiddenOwnerAsksForKeys(t *testing.T) {
+	file := keyFile(t, 1)
+	fsys := logOfKind(t, kind.Plain, must(wal.NewCodec(wal.CodecOptions{Keys: wal.KeyFile(file)})))
+	answers(t, fsys, "truncate -before 3 log", exitError, "pass -keys")
+	require.Contains(t, succeeds(t, fsys, "truncate", "-keys", file, "-before", "3", dir), "dropped: records 1 to 2")
+}

@@ -49,7 +49,7 @@ If the program also needs a store or Pebble's tables, it fails without -first or
 Without DIR it uses the temporary directory, which needs room for the log.
 
 If you are root, give the log to the user of the program: chown -R USER: DIR.
-A raft node must not be restored. It has to join its group again as a new node.`,
+A raft node refuses a restored log: see "walctl help accept".`,
 	examples: []example{
 		{"walctl restore -rehearse s3://backups/db", "checks that the newest point can be restored"},
 		{"walctl restore -time 2026-01-31T11:59:00Z /backup/db /var/lib/db/wal", "restores the log as it was before noon"},

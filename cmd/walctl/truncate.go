@@ -34,6 +34,7 @@ adapters except for tidwall.`,
 		{"walctl truncate -n -before 4711 /var/lib/db/wal", "shows what -before 4711 would drop"},
 		{"walctl truncate -after 4710 /var/lib/db/wal", "makes record 4710 the last one"},
 	},
+	keys:   "learn whose log it is, if its meta is encrypted, with the keys in `FILE`",
 	prints: []any{truncatedLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		before := flags.Uint64("before", 0, "drop the records before record `LSN`")
@@ -45,7 +46,7 @@ adapters except for tidwall.`,
 				return exitError, errors.New("truncate: want either -before or -after")
 			}
 			what := edit.Truncation{LSN: segment.LSN(*before + *after), Front: front, DryRun: *dry}
-			done, err := edit.Truncate(t.ctx, t.dir(args[0]), what)
+			done, err := edit.Truncate(t.ctx, t.log(args[0]), what)
 			if err != nil {
 				return exitError, err
 			}

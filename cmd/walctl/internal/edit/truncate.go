@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
-	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -33,12 +33,16 @@ type Truncated struct {
 }
 
 // Truncate drops records durably, unless the owner of the log needs them.
-func Truncate(ctx context.Context, dir logdir.Dir, t Truncation) (Truncated, error) {
+func Truncate(ctx context.Context, log content.Log, t Truncation) (Truncated, error) {
+	dir := log.Dir
 	s, err := dir.Survey()
 	if err != nil {
 		return Truncated{}, err
 	}
-	k := kindOf(ctx, content.Log{Dir: dir})
+	k := kindOf(ctx, log)
+	if k == kind.Plain && s.Plan != nil && s.Plan.Meta != nil && log.TellingMeta(content.MetaOf(s.Plan)) == nil {
+		return Truncated{}, fmt.Errorf("truncate: the meta of %s is encrypted, so nothing says whose log this is: pass -keys with its key", dir.Path)
+	}
 	if k.NoTruncate != "" {
 		return Truncated{}, fmt.Errorf("truncate: %s has %s: %s", dir.Path, k.Name, k.NoTruncate)
 	}
