@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal/archive"
 )
 
 // Each sample has a data directory for each server, and a listing. All have this content:
@@ -203,4 +204,40 @@ func (u *upgrade) repeatBatches() {
 		require.True(u, response.Duplicate, "sequence %d", sequence)
 		require.Equal(u, offset, response.BaseOffset)
 	}
+}
+
+// Each directory of the sample has the log wide, and only partition 3 of its 17 has files. "single" has gone on without its
+// journal, and has the files .gave-up. The cursor of its backup says that the format was raised. The catalog of
+// "member" says that the replicas of wide may begin without files.
+func TestReleasedWideLogsAndAcceptedLossesGoOn(t *testing.T) {
+	t.Parallel()
+	dir := sample.Unpack(t, "1a442383-wide", "31443f7ca1fc525dfb3d68db282fc16c2753f78dcd33fe859b430f8f4f7dbadd")
+	require.NoError(t, os.Rename(filepath.Join(dir, "member"), filepath.Join(dir, "a"))) // its name in the cluster
+	_, err := engine.Restore(t.Context(), archive.Dir(filepath.Join(dir, "backup")), engine.RestoreOptions{Dir: filepath.Join(dir, "restored")})
+	require.NoError(t, err)
+	for name, cluster := range map[string]*engine.Cluster{"single": nil, "restored": nil, "a": {}} {
+		r := &rig{T: t, dir: dir, cluster: cluster}
+		r.requireSound(name)
+		r.restart(name)
+		for partition, want := range map[uint32][]string{3: {"three", "new"}, 16: {"new"}} {
+			r.atLeader(func(n *node) error {
+				err := n.Log("wide").Partition(partition).AppendAt(t.Context(), uint64(len(want)-1), &client.Record{Value: []byte("new")})
+				if reason.Of(err) == reason.Conflict { // an earlier try may have stored it
+					return nil
+				}
+				return err
+			})
+			records, _ := readAll(t.Context(), t, r.nodes[0].Log("wide").Partition(partition))
+			var got []string
+			for _, record := range records {
+				got = append(got, string(record.Value))
+			}
+			require.Equal(t, want, got, name)
+		}
+		r.restart()
+	}
+
+	reports, err := engine.Verify(t.Context(), filepath.Join(dir, "single"), func(_, _ int64) {})
+	require.NoError(t, err)
+	require.Contains(t, fmt.Sprint(reports), "log wide, partition 3 may have lost the records that it had from offset 1 on")
 }

@@ -11,10 +11,11 @@ import (
 )
 
 // Each sample has the entries 15 to 60, after a truncation at each end. Its writer has closed the
-// log, or got SIGKILL after a WriteBatch.
+// log, or got SIGKILL after a WriteBatch. The last sample has the guard against tidwall/wal.
 var releasedLogs = map[string]string{
-	"2797597-closed": "301cfa5507231b9c226e20a6d45d051784d209ba97cb5310eb2959ae6997b5d9",
-	"2797597-killed": "360c0ceacdc29ec04359b72a381a49fbb349c348411f46abac74749acb9f46cd",
+	"2797597-closed":   "301cfa5507231b9c226e20a6d45d051784d209ba97cb5310eb2959ae6997b5d9",
+	"2797597-killed":   "360c0ceacdc29ec04359b72a381a49fbb349c348411f46abac74749acb9f46cd",
+	"e7978e2b-guarded": "3d02933d4e59acbfce62ca04c6e072e6beeb940a54e7c18a9ca643cc9df56ca7",
 }
 
 func TestReleasedLogsOpenWhole(t *testing.T) {
