@@ -1,7 +1,6 @@
 package wal
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -57,10 +56,8 @@ func TestOriginalRefusesTheLogAndItsCopies(t *testing.T) {
 
 func TestOriginalRefusesAnImportFromItsStart(t *testing.T) {
 	old, dir := oldLog(t, Binary, 1, 9), t.TempDir()
-	canceled, cancel := context.WithCancel(t.Context())
-	cancel()
-	_, err := Import(canceled, old, dir, nil)
-	require.ErrorIs(t, err, context.Canceled)
+	_, err := Import(t.Context(), old, dir, &ImportOptions{Format: JSON})
+	require.ErrorIs(t, err, ErrCorrupt)
 	requireGuarded(t, dir)
 	must(Import(t.Context(), old, dir, nil))
 	requireGuarded(t, dir)

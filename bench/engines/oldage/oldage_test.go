@@ -24,7 +24,7 @@ var (
 
 // bound returns the most that a log may cost before r, as docs/library/space.md says. f has the files that it has.
 func (o owner) bound(r run, f finding) (most finding) {
-	most.Files = 10 + 2*int64(r.liveRuns)
+	most.Files = 10 + o.guardFiles + 2*int64(r.liveRuns)
 	if o.gathers {
 		most.Files += 120
 	}

@@ -8,8 +8,9 @@ type owner struct {
 	name string
 	open func(dir string) (program, error)
 
-	gathers     bool // it decides by itself when dead segments are worth dropping
-	keepsNewest bool // it offers no call that frees its newest segment
+	gathers     bool  // it decides by itself when dead segments are worth dropping
+	keepsNewest bool  // it offers no call that frees its newest segment
+	guardFiles  int64 // they keep the original library out
 }
 
 var owners = []owner{
@@ -25,7 +26,7 @@ var owners = []owner{
 	{row: "etcdraft", name: "etcdraft", open: openEtcd},
 	{row: "hashiraft", name: "hashiraft", open: openHashi, keepsNewest: true},
 	{row: "pebblewal", name: "pebblewal", open: openPebble, gathers: true},
-	{row: "tidwall", name: "tidwall", open: openTidwall, keepsNewest: true},
+	{row: "tidwall", name: "tidwall", open: openTidwall, keepsNewest: true, guardFiles: 2},
 	{row: "otel", name: "otel", open: openCollector, gathers: true, keepsNewest: true},
 }
 
