@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -39,8 +40,9 @@ func Truncate(ctx context.Context, log content.Log, t Truncation) (Truncated, er
 	if err != nil {
 		return Truncated{}, err
 	}
-	k := kindOf(ctx, log)
-	if k == kind.Plain && s.Plan != nil && s.Plan.Meta != nil && log.TellingMeta(content.MetaOf(s.Plan)) == nil {
+	plan, _ := recovery.Examine(log.Config()) // Open reports that error
+	k := log.Kind(ctx, plan)
+	if k == kind.Plain && plan != nil && plan.MetaCodec != 0 && log.TellingMeta(content.MetaOf(plan)) == nil {
 		return Truncated{}, fmt.Errorf("truncate: the meta of %s is encrypted, so nothing says whose log this is: pass -keys with its key", dir.Path)
 	}
 	if k.NoTruncate != "" {
