@@ -44,8 +44,20 @@ func serverAdvice(log content.Log) []string {
 // adviceBeforeRepair names no range to give up, since a repair may make it smaller.
 func (l Loss) adviceBeforeRepair() []string {
 	repair := "To repair what can be repaired without any loss: walctl repair " + l.log.Operands()
+	if l.Kind.OnDamage == kind.Passes && l.hasFlippedBit() { // a start would repair it, and an import would lose its record
+		return []string{"A bit has flipped. " + repair}
+	}
 	remedies, _ := l.remedies()
 	return slices.Concat([]string{repair}, remedies, l.beforeDamage())
+}
+
+// hasFlippedBit reports whether a flipped bit explains some damage, in a record that the owner would repair.
+func (l Loss) hasFlippedBit() bool {
+	const search = 65 << 10 // bytes
+	cfg := recovery.Config{FS: l.log.FS, Dir: l.log.Path}
+	others, _ := recovery.FindRepairs(cfg, 0) // after an error there are none
+	all, _ := recovery.FindRepairs(cfg, search)
+	return len(all) > len(others)
 }
 
 // AdviceAfterRepair says what to do about the damage that a repair has left.
