@@ -133,7 +133,6 @@ func (h *history) place(disk *waltest.Disk, dir string, codec *wal.Codec) Place 
 func (h *history) start() {
 	h.codec = h.newCodec(func() []wal.Key { return h.keys[h.retired:] })
 	at := h.place(h.disk, logDir, h.codec)
-	at.Options.AwaitArchive = h.archive != nil
 	if h.shape.isQueue {
 		at.limits = h.drawLimits()
 	}

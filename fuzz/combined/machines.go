@@ -105,7 +105,6 @@ func (p *machines) open(names ...string) error {
 			return err
 		}
 		p.all = append(p.all, readable[*state]{m})
-		p.options.Log.AwaitArchive = false
 	}
 	return nil
 }

@@ -85,7 +85,6 @@ func (p *logs) open(o wal.Options, dirs ...string) (Program, error) {
 			return nil, errors.Join(err, p.Close())
 		}
 		p.all = append(p.all, l)
-		o.AwaitArchive = false
 	}
 	return p, nil
 }

@@ -223,6 +223,14 @@ func TestMaxHeldAppliesWithoutAnArchiver(t *testing.T) {
 		m.start()
 		m.ok(m.upload())
 		require.Equal(t, []Cause{CauseStart, CauseGap}, m.causes())
+
+		m.stop()
+		m.churn()
+		m.churn()
+		m.ok(End(m.Log))
+		m.link.bucket = newBucket()
+		m.start()
+		require.Zero(t, m.archiver.Status().Gaps, "a new archive has lost nothing")
 	}, func(m *machine) { m.opts.MaxHeld = most })
 }
 

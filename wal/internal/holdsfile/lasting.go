@@ -189,6 +189,7 @@ func (l *Lasting) End() error {
 		l.mu.awaits = false
 		l.mu.now = state{}
 	})
+	l.hold.Exceeded.Store(false) // the next copy has lost nothing
 	return nil
 }
 
