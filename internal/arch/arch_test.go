@@ -13,7 +13,7 @@ import (
 const module = "github.com/tidemark/tidemark"
 
 // core lists the packages that every test file may import, and package fuzz.
-const core = "internal/detach internal/testkit/badpage internal/format/codec internal/testkit/codectest internal/testkit/view wal/machine wal/queue internal/format/queuefmt internal/format/machinefmt wal/journal wal/streams internal/format/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/testkit/child internal/testkit/scale internal/testkit/manual internal/testkit/need internal/testkit/rounds internal/testkit/sample internal/testkit/sampledisk internal/testkit/storetest internal/testkit/testheap internal/testkit/thindisk wal/archive fuzz/damage fuzz/oracle fuzz/refdecoder"
+const core = "internal/owner internal/format/restoremark internal/detach internal/testkit/badpage internal/format/codec internal/testkit/codectest internal/testkit/view wal/machine wal/queue internal/format/queuefmt internal/format/machinefmt wal/journal wal/streams internal/format/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/testkit/child internal/testkit/scale internal/testkit/manual internal/testkit/need internal/testkit/rounds internal/testkit/sample internal/testkit/sampledisk internal/testkit/storetest internal/testkit/testheap internal/testkit/thindisk wal/archive fuzz/damage fuzz/oracle fuzz/refdecoder"
 
 // A row is a package, with the packages that it may import.
 type row struct{ pkg, imports string }
