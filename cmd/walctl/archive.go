@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/archiving"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/edit"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/segment"
@@ -47,8 +48,8 @@ archive refuses an older copy of the log, unless "walctl restore" has just made 
 
 A log whose own program has archived it remembers that archive. It keeps the segments
 that the archive lacks, and its program accepts no other STORE. -end makes the log forget
-the archive, and takes no STORE. The program must not run. Its next truncation then frees
-those segments. An upload by this command never makes a log remember an archive.
+the archive, and deletes those segments. It takes no STORE, and the program must not run.
+An upload by this command never makes a log remember an archive.
 
 With -follow, the first upload must succeed. After that archive goes on while the store is
 down. After Ctrl-C or SIGTERM it uploads once more, for at most 10 seconds.
@@ -58,7 +59,7 @@ An archive also lacks the snapshot file of a single etcdraft node.`,
 	examples: []example{
 		{"walctl archive /var/lib/db/wal /backup/db", "uploads what is new, once"},
 		{"walctl archive -follow -keep 7d /var/lib/db/wal s3://backups/db", "uploads each second, and keeps the points of a week"},
-		{"walctl archive -end /var/lib/db/wal", "lets the log drop what its archive lacks, or begin another archive"},
+		{"walctl archive -end /var/lib/db/wal", "frees the kept segments, and lets the log begin another archive"},
 	},
 	keys:   keysForWhole,
 	prints: []any{archivedLine{}, endedLine{}},
@@ -96,9 +97,16 @@ An archive also lacks the snapshot file of a single etcdraft node.`,
 }
 
 func runEndArchive(out printer, dir logdir.Dir) error {
+	hold, _ := dir.ArchiveHold() // EndArchive reports that error
 	had, err := dir.EndArchive()
 	if err != nil {
 		return fmt.Errorf("archive: %w", err)
+	}
+	if hold != nil && hold.Bytes > 0 {
+		err = edit.FreeDropped(dir)
+	}
+	if err != nil {
+		out.warn("archive: the kept segments stay until the program's next truncation: %s", words.Plain(err))
 	}
 	return out.put(endedLine{Dir: dir.Path, Ended: had})
 }
@@ -113,7 +121,7 @@ func (l endedLine) String() string {
 	if !l.Ended {
 		return fmt.Sprintf("the log in %s remembers no archive\n", l.Dir)
 	}
-	return fmt.Sprintf("the log in %s has forgotten its archive; its next truncation frees the segments that it has kept\n", l.Dir)
+	return fmt.Sprintf("the log in %s has forgotten its archive\n", l.Dir)
 }
 
 func runArchive(ctx context.Context, out printer, log content.Log, where string, o archiving.UploadOptions) (int, error) {

@@ -99,9 +99,9 @@ func TestCommandsKeepWhatTheArchiveLacksUntilItsEnd(t *testing.T) {
 		require.NotContains(t, run("archive log STORE"), "gap")
 
 		require.Contains(t, run("archive -end log"), "has forgotten")
+		require.NotContains(t, must(fsys.List("log")), segment.Name(1), "on a full disk, no truncation may ever come")
+		require.Contains(t, run("verify -expect 5 log"), "exit 0")
 		require.Contains(t, run("archive -end log"), "remembers no archive")
-		run("truncate -before 6 log")
-		require.NotContains(t, must(fsys.List("log")), segment.Name(1))
 		for _, line := range []string{"archive log", "archive -end log STORE", "archive -end nothing"} {
 			require.Contains(t, run(line), "exit 1")
 		}

@@ -44,8 +44,9 @@ func init() {
 
 const about = `Walctl is the operator's tool for the directory of a Tidemark log.`
 
-const aboutEnd = `Only append, truncate, rotate, repair and drop change a log. The other commands take no lock on it, and
-work while a program writes to it. Those that look at a log also work on a read-only medium.
+const aboutEnd = `Only append, truncate, rotate, repair, drop, accept and archive -end change a log. The other commands take
+no lock on it, and work while a program writes to it. Those that look at a log also work on a read-only
+medium.
 
 Numbers are decimal: 010 is ten. BYTES may have a unit, as in 10MB or 1MiB. "walctl help input"
 lists all forms. For scripts, add -json after the command. No environment variable sets a flag.`
