@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark/tidemark/internal/format/holdmark"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/raftfile"
+	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -129,8 +130,9 @@ func (b *backup) nameLeftOut(last segment.LSN, meta []byte) {
 	}
 	_, isNode := raftfile.Named(meta)
 	for _, name := range plan.Report.Strays {
+		isMark := kind.IsGuard(name) || holdmark.IsName(name) || restoremark.IsName(name)
 		isSnapshot := isNode && raftfile.IsName(strings.TrimSuffix(name, segment.TempExt))
-		if isSnapshot || kind.IsGuard(name) || holdmark.IsName(name) || name == "lost+found" || strings.HasPrefix(name, repair.SavedPrefix) {
+		if isSnapshot || isMark || name == "lost+found" || strings.HasPrefix(name, repair.SavedPrefix) {
 			continue
 		}
 		b.warn("%s is not part of the log, and was not copied", filepath.Join(b.log.Path, name))
