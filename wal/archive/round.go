@@ -134,7 +134,7 @@ func (a *Archiver) warnOfTakeover() {
 	}
 	w.ousted = w.head.Writer
 	a.opts.Logger.Warn("archive: this log takes over from a writer that may still run, and stops it. "+
-		"If this log is only a copy, stop it, give it another archive, and restart the archiver of the original",
+		"If this log is only a copy, stop it, run \"walctl archive -end\" on it, give it another archive, and restart the archiver of the original",
 		"writer", w.head.Writer, "its_last_piece", w.head.Last)
 }
 

@@ -95,8 +95,8 @@ type lapseError struct {
 }
 
 func (e *lapseError) Error() string {
-	return fmt.Sprintf("%v: %s. If this log is a copy, give it another archive. If that writer has died, this log takes over in %v. "+
-		"To take over at once, set Options.NewTimeline to %d", errBusy, e.writer, e.left.Round(time.Second), e.timeline)
+	return fmt.Sprintf("%v: %s. If this log is a copy, run \"walctl archive -end\" on it, and give it another archive. "+
+		"If that writer has died, this log takes over in %v. To take over at once, set Options.NewTimeline to %d", errBusy, e.writer, e.left.Round(time.Second), e.timeline)
 }
 
 func (e *lapseError) Unwrap() error { return errBusy }
