@@ -236,6 +236,7 @@ func TestFileThatGrewElsewhereIsReadAnew(t *testing.T) {
 		replica := *l
 		replica.dir = "copy"
 		l.files().create(&replica, l.files().names(), alone)
+		replica.opts.ShowUnsynced = true // the reader polls
 		v := replica.view()
 		r := v.reader(1, 5)
 		for n := range 5 {

@@ -72,6 +72,8 @@ type openLog struct {
 	viewer   *viewer.Viewer // nil unless the log is read-only
 	journals *redo.Journals // nil unless it also reads the bytes that only a journal has
 
+	pollsOnlyDurable bool // a Reader that has been at the end stops at DurableLSN
+
 	copying  copying
 	hooks    *hookRunner
 	stats    *statistics

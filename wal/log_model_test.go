@@ -83,7 +83,10 @@ func (h *history) beside() {
 	if h.view.testLog != nil {
 		h.view.close()
 	}
-	h.view.testLog, h.view.readers = h.testLog.view(), nil
+	eager := *h.testLog
+	eager.opts.ShowUnsynced = true // its readers poll
+	h.view.testLog = eager.view()
+	h.view.readers = nil
 }
 
 // took notes that the log was taken back to last, or that it was reset.

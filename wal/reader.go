@@ -48,6 +48,7 @@ type Reader struct {
 	moved  bool           // another log may have taken the place of the log since rec was read
 
 	onlyDurable bool // the reader follows a read-only log, and stops at DurableLSN
+	waits       bool // a context has decided that: see becomeFollower
 
 	// An index only hints at the place of a record, and may be wrong.
 	hinted bool          // scan began where an index says, and has not found a record yet
@@ -98,6 +99,7 @@ func (r *Reader) Seek(lsn LSN) error {
 	r.epoch = epoch
 	r.rec = Record{}
 	r.err = nil
+	r.onlyDurable = r.onlyDurable && r.waits
 	r.before = before
 	r.of = nil
 	r.moved = false
@@ -108,7 +110,7 @@ func (r *Reader) Seek(lsn LSN) error {
 
 // Next reads the next record, which [Reader.Record] then returns. It returns false if there is
 // none. If Err() is nil then, the reader has read all visible records, and may call Next again
-// later.
+// later. In a read-only log it is then a follower: see [Reader.Wait].
 //
 // Otherwise Err() says why the reader has ended:
 //   - [CorruptError]: the next record is damaged. Next verifies every record. To go on, pass the
@@ -236,6 +238,9 @@ func (r *Reader) ready() bool {
 		return ok
 	}
 	r.err = r.log.hiddenEnd()
+	if !r.waits { // a replay ends here, so a further Next polls
+		r.onlyDurable = r.log.pollsOnlyDurable
+	}
 	return false
 }
 
@@ -392,15 +397,13 @@ func (r *Reader) Wait(ctx context.Context) error {
 		}
 		r.becomeFollower(ctx)
 		news := r.log.chain.News.Arm()
-		r.log.look()
-		if r.ready() {
+		hidden, err := r.log.lookForNews(ctx)
+		if r.hasNext() {
 			return nil
 		}
-		if r.err != nil {
-			return r.err
-		}
-		if err := r.log.failure(); err != nil {
-			return err
+		r.err = cmp.Or(r.err, hidden)
+		if r.err != nil || err != nil {
+			return cmp.Or(r.err, err)
 		}
 		if err := r.log.awaitNews(ctx, news); err != nil {
 			return err
@@ -410,6 +413,46 @@ func (r *Reader) Wait(ctx context.Context) error {
 
 func (r *Reader) becomeFollower(ctx context.Context) {
 	r.onlyDurable = inner.Of(r.log).FollowsOnlyDurable(ctx)
+	r.waits = true
+}
+
+// lookForNews returns why no record may follow the visible ones. hidden is the result of hiddenEnd. err is the failure of the
+// log, or the error of ctx.
+func (l *Log) lookForNews(ctx context.Context) (hidden, err error) {
+	if l.viewer == nil {
+		return nil, l.failure()
+	}
+	var hole, failure error
+	err = l.viewer.Until(ctx, func() error {
+		l.look()
+		hole = l.hiddenEnd()
+		failure = l.failure()
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return hole, failure
+}
+
+// newFollower is NewReader for Follow.
+func (l *Log) newFollower(ctx context.Context, from LSN) (*Reader, error) {
+	var r *Reader
+	begin := func() (err error) {
+		r, err = l.NewReader(from)
+		return err
+	}
+	var err error
+	if l.viewer == nil {
+		err = begin()
+	} else {
+		err = l.viewer.Until(ctx, begin)
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.becomeFollower(ctx)
+	return r, nil
 }
 
 // Close ends the reader. Further calls do nothing. It always returns nil.
@@ -451,12 +494,9 @@ func (l *Log) Records(from LSN) iter.Seq2[Record, error] {
 // In a read-only log, Follow yields only durable records: see Options.ShowUnsynced.
 func (l *Log) Follow(ctx context.Context, from LSN) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
-		r, err := l.NewReader(from)
-		if err == nil {
-			r.becomeFollower(ctx)
-		}
+		r, err := l.newFollower(ctx, from)
 		for err == nil {
-			for err == nil && r.Next() {
+			for err == nil && (l.viewer == nil || r.hasNext()) && r.Next() { // only Wait looks for news, since ctx can end that
 				if !yield(r.rec, nil) {
 					return
 				}

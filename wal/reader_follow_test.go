@@ -111,3 +111,67 @@ func TestFollowerOfSyncIntervalStopsAtTheLastSync(t *testing.T) {
 		view.followersGet(3)
 	})
 }
+
+func TestReaderThatPollsIsAFollower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := memfs.NewMem()
+		g := newGate(mem)
+		l := open(t, Options{FS: g}).fill(1)
+		careful := first(l.viewOn(mem).NewReader(2))
+		eager := first(open(t, Options{FS: mem, ReadOnly: true, ShowUnsynced: true}).NewReader(2))
+		require.False(t, careful.Next())
+		require.False(t, eager.Next())
+
+		g.shut(t, onSegments(vfs.Sync), nil)
+		l.async(text(2, 0))
+		time.Sleep(soon)
+		require.True(t, eager.Next())
+		require.False(t, careful.Next(), "a power loss may still take the record")
+
+		g.open()
+		time.Sleep(soon)
+		require.True(t, careful.Next())
+	})
+}
+
+func TestFollowerOfAReadOnlyLogEndsWithItsContextWhileTheDiskHangs(t *testing.T) {
+	for name, c := range map[string]struct {
+		hangsFirst bool
+		follow     func(context.Context, *Log, *Reader) error
+	}{
+		"Wait":           {true, func(ctx context.Context, _ *Log, r *Reader) error { return r.Wait(ctx) }},
+		"Follow":         {true, followFromTwo},
+		"waiting Follow": {false, followFromTwo},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mem := memfs.NewMem()
+				open(t, Options{FS: mem}).fill(1)
+				g := newGate(mem)
+				view := open(t, Options{FS: g, ReadOnly: true})
+				r := first(view.NewReader(2))
+				time.Sleep(soon)
+				ctx, cancel := context.WithTimeout(t.Context(), 2*soon)
+				defer cancel()
+				hang := func() { g.shut(t, func(vfs.Call) bool { return true }, nil) }
+				if c.hangsFirst {
+					hang()
+				}
+				ended := make(chan error, 1)
+				go func() { ended <- c.follow(ctx, view.Log, r) }()
+				time.Sleep(soon)
+				if !c.hangsFirst {
+					hang()
+				}
+				time.Sleep(2 * soon)
+				require.Len(t, ended, 1, "the call has returned")
+				require.ErrorIs(t, <-ended, context.DeadlineExceeded)
+			})
+		})
+	}
+}
+
+func followFromTwo(ctx context.Context, l *Log, _ *Reader) error {
+	_, err := collect(l.Follow(ctx, 2))
+	return err
+}

@@ -31,6 +31,7 @@ func openReadOnly(dir string, o Options) (*Log, error) {
 // newViewed returns a read-only log with the records in the files of dir.
 func newViewed(dir string, o Options) (l *Log, plan *recovery.Plan, err error) {
 	l = newLog(dir, o)
+	l.pollsOnlyDurable = !o.ShowUnsynced && owner.Granted(&o)&owner.Sets == 0 // a set needs each op, and limits its own followers
 	cfg := recovery.Config{FS: o.FS, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN, PassDamage: o.PassDamage, Partial: true}
 	l.viewer, plan, err = viewer.New(cfg, l.chain, l.codec, l.logger)
 	l.handle = owner.NewHandle(inner.New(inner.Parts{FS: l.fs, Dir: dir, Codec: l.codec, Chain: l.chain,

@@ -120,7 +120,7 @@ var diagram = []row{
 	{"wal/internal/commit", "internal/detach wal/internal/tail wal/internal/supply wal/internal/chain internal/format/codec segment internal/spin"},
 	{"wal/internal/tail", "wal/internal/supply wal/internal/chain internal/format/codec recovery segment internal/vfs internal/warnings"},
 	{"wal/internal/supply", "segment internal/vfs"},
-	{"wal/internal/viewer", "wal/internal/chain internal/format/codec recovery segment internal/vfs"},
+	{"wal/internal/viewer", "internal/detach wal/internal/chain internal/format/codec recovery segment internal/vfs"},
 	{"wal/internal/chain", "internal/format/holdmark wal/internal/chansync internal/format/codec recovery segment internal/vfs"},
 	{"wal/internal/chansync", ""},
 	{"internal/testkit/codectest", "internal/format/codec segment"}, // for tests

@@ -12,12 +12,14 @@ package viewer
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io/fs"
 	"log/slog"
 	"sync"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/detach"
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -50,6 +52,8 @@ type Viewer struct {
 	chain  *chain.Chain  // changed under mu
 	codec  *codec.Codec  // may be nil
 	logger *slog.Logger
+
+	detached detach.Group // of Until
 
 	mu   sync.Mutex
 	cfg  recovery.Config    // of the next examination
@@ -122,6 +126,9 @@ func (v *Viewer) Refresh() error { return v.look(LookEvery) }
 // Look updates the chain. An error says that the directory is damaged, or that the writer was
 // changing it. The chain may then have a part of the news.
 func (v *Viewer) Look() error { return v.look(0) }
+
+// Until calls work, which may look at the directory. It returns the error of ctx if that ends first. work then goes on.
+func (v *Viewer) Until(ctx context.Context, work func() error) error { return v.detached.Do(ctx, work) }
 
 // LookPatiently is Look. After an error it tries again until Patience has passed.
 func (v *Viewer) LookPatiently() error {
@@ -278,6 +285,7 @@ func (v *Viewer) Hidden() error {
 
 // Close closes the chain and its files. It returns once all reads have ended.
 func (v *Viewer) Close() error {
+	defer v.detached.Wait()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.chain.Close()
