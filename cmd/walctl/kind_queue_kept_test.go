@@ -41,6 +41,21 @@ func TestAdviceGetsALargeItemBackFromItsKeptFile(t *testing.T) {
 	}
 }
 
+func TestKeysNamesThePlainTextInAKeptFile(t *testing.T) {
+	file := keyFile(t, 1)
+	inStillTime(t, func(t *testing.T) {
+		fsys := memfs.NewMem()
+		passFlippedItem(t, fsys, nil, strings.Repeat("x", 66<<10))
+		require.Regexp(t, `(?m)^not encrypted: .*\.damaged\.quarantined$`, succeeds(t, fsys, "keys", dir))
+
+		fsys = memfs.NewMem()
+		passFlippedItem(t, fsys, must(wal.NewCodec(wal.CodecOptions{Keys: wal.KeyFile(file)})), strings.Repeat("x", 66<<10))
+		out := succeeds(t, fsys, "keys", "-keys", file, dir)
+		require.Regexp(t, `(?m)^key .*\.damaged\.quarantined$`, out)
+		require.NotContains(t, out, "not encrypted")
+	})
+}
+
 // passFlippedItem leaves a closed queue that has passed that item, whose ID is 7, because of a flipped bit, and has dropped its segment.
 func passFlippedItem(t *testing.T, fsys vfs.FS, c *wal.Codec, item string) {
 	o := outboxOptions(fsys, c)

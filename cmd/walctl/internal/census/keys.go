@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
@@ -122,7 +123,7 @@ func (c *keyCounter) countPiece(p logdir.Piece) (logdir.Piece, error) {
 	return c.log.Keys.DecodeOrLose(p)
 }
 
-// countFiles counts FRONT and the snapshot files of etcdraft.
+// countFiles counts FRONT, the snapshot files of etcdraft, and quarantined files.
 func (c *keyCounter) countFiles(log *logdir.Survey) error {
 	if log.Front.Key != 0 {
 		use := c.useOf(log.Front.Key)
@@ -132,6 +133,9 @@ func (c *keyCounter) countFiles(log *logdir.Survey) error {
 	for _, name := range names {
 		if err == nil && (raftfile.IsName(name) || raftfile.IsGroupName(name)) {
 			err = c.countSnapshot(name)
+		}
+		if err == nil && filepath.Ext(name) == segment.QuarantinedExt {
+			err = c.countQuarantined(name)
 		}
 	}
 	return err
