@@ -125,7 +125,7 @@ var contextCalls = []contextCall{
 	{"queue.Queue.PutBatch", queues, addsData, func(ctx context.Context, w *world, data []byte) error {
 		return errOf(w.queue.PutBatch(ctx, data, data))
 	}},
-	{"queue.Consumer.Next", queues, readsToAnswer, func(ctx context.Context, w *world, _ []byte) error {
+	{"queue.Consumer.Next", queues, 0, func(ctx context.Context, w *world, _ []byte) error {
 		return errOf(w.consumer.Next(ctx))
 	}},
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/detach"
 	"github.com/tidemark/tidemark/internal/format/queuefmt"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/chansync"
@@ -18,6 +19,7 @@ type Consumer struct {
 
 	changed chansync.Signal // fires after a Nack, and when the consumer is deleted
 	waiting chansync.Mutex  // held by the one Next that waits for signals
+	reads   detach.Group    // an abandoned one still uses the fields of reading
 	reading struct {
 		chansync.Mutex
 		reader *wal.Reader // of new items; may be nil

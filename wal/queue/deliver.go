@@ -144,10 +144,7 @@ func (c *Consumer) takeReady(ctx context.Context) (Item, *Damage, error) {
 	for {
 		q.mu.Lock()
 		id, err := c.choose()
-		read := q.read
-		if id == c.cursor.next {
-			read = c.readOn
-		}
+		isNew := id == c.cursor.next
 		var began time.Time // zero: a failure would be the first, which the caller gets at once
 		if len(c.cursor.unreadable) > 0 {
 			began = time.Now()
@@ -156,7 +153,10 @@ func (c *Consumer) takeReady(ctx context.Context) (Item, *Damage, error) {
 		if id == 0 {
 			return Item{}, nil, err
 		}
-		item, err := read(id)
+		item, err, ended := c.readUntil(ctx, id, isNew)
+		if ended != nil {
+			return Item{}, nil, ended
+		}
 		if isUnreadable(err) {
 			failingSince = cmp.Or(failingSince, began)
 			c.setAside(id, began, err)
@@ -175,6 +175,32 @@ func (c *Consumer) takeReady(ctx context.Context) (Item, *Damage, error) {
 			return item, damage, err
 		}
 	}
+}
+
+// readUntil reads an item. ended is the error of ctx if that ends first. The item then stays ready. Requires reading.
+func (c *Consumer) readUntil(ctx context.Context, id ID, isNew bool) (_ Item, readErr, ended error) {
+	if ctx.Done() == nil { // this way allocates nothing
+		c.reads.Wait()
+		item, err := c.read(id, isNew)
+		return item, err, nil
+	}
+	var item Item
+	var err error
+	ended = c.reads.Do(ctx, func() error {
+		item, err = c.read(id, isNew)
+		return nil
+	})
+	if ended != nil {
+		return Item{}, nil, ended
+	}
+	return item, err, nil
+}
+
+func (c *Consumer) read(id ID, isNew bool) (Item, error) {
+	if isNew {
+		return c.readOn(id)
+	}
+	return c.q.read(id)
 }
 
 // settle notes the outcome of a read. It returns nothing if the item was dropped or acknowledged meanwhile.
@@ -205,7 +231,7 @@ const (
 	longRun   = 128 << 10
 )
 
-// readOn reads a new item, and reads ahead. Requires reading.
+// readOn reads a new item, and reads ahead. Only readUntil may call it.
 func (c *Consumer) readOn(id ID) (item Item, err error) {
 	r := &c.reading
 	switch {
