@@ -38,8 +38,10 @@ func TestNoFileOfAnEncryptedStorageHasAPlantedValue(t *testing.T) {
 		}
 		require.NoError(t, d.RemoveAll(dir))
 		require.NoError(t, d.Rename("copy", dir))
-		require.ErrorIs(t, errOf(k.try(on(d))), wal.ErrKey)
-		require.Equal(t, want, dump(k.open(t, encrypted(d, 1, 2))))
+		require.ErrorIs(t, errOf(k.try(accepting(d))), wal.ErrKey)
+		o := encrypted(d, 1, 2)
+		o.AcceptRestored = true
+		require.Equal(t, want, dump(k.open(t, o)))
 	})
 }
 

@@ -27,7 +27,8 @@ func loseName(t *testing.T) {
 		require.NoError(t, errors.Join(g.Close(), must(d.Create(oldest)).Close()))
 		require.NoError(t, must(streams.Open(dir, &streams.Options{Log: on(d).Log, AcceptLoss: true})).Close())
 
-		err := errOf(etcdraft.OpenGroups(dir, on(d)))
+		require.ErrorIs(t, errOf(etcdraft.OpenGroups(dir, on(d))), wal.ErrRestored)
+		err := errOf(etcdraft.OpenGroups(dir, accepting(d)))
 		require.ErrorIs(t, err, wal.ErrCorrupt)
 		require.ErrorContains(t, err, "lost+found/")
 		set := must(streams.Open(dir, &streams.Options{Log: on(d).Log}))
@@ -35,6 +36,6 @@ func loseName(t *testing.T) {
 			require.NoError(t, st.Delete())
 		}
 		require.NoError(t, set.Close())
-		require.Equal(t, map[string]string{"kept": want}, openMany(t, dir, on(d)).states())
+		require.Equal(t, map[string]string{"kept": want}, openMany(t, dir, accepting(d)).states())
 	}
 }

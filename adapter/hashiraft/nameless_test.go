@@ -32,7 +32,8 @@ func loseName(t *testing.T) {
 
 	set := openSet(t, disk)
 	require.ErrorIs(t, second(OpenStream(set, "lost", nil, nil)), wal.ErrCorrupt)
-	require.NoError(t, must(OpenStream(set, "kept", nil, nil)).Close())
+	require.ErrorIs(t, second(OpenStream(set, "kept", nil, nil)), wal.ErrRestored, "any stream may have lost a vote")
+	require.NoError(t, must(OpenStream(set, "kept", nil, &StreamOptions{AcceptRestored: true})).Close())
 	require.NoError(t, set.Nameless()[0].Delete())
 	require.NoError(t, must(OpenStream(set, "lost", nil, nil)).Close())
 }

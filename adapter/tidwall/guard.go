@@ -1,22 +1,15 @@
 package wal
 
 import (
-	"cmp"
 	"os"
 	"path/filepath"
 
-	"github.com/tidemark/tidemark/internal/format/kind"
-	"github.com/tidemark/tidemark/internal/vfs"
-	"github.com/tidemark/tidemark/internal/warnings"
+	"github.com/tidemark/tidemark/wal/tidwallkit"
 )
 
-// guard makes tidwall/wal refuse the directory of an open log. A full disk is no error: the program must start to free space.
+// guard makes tidwall/wal refuse the directory of an open log.
 func (o *Options) guard(dir string) error {
-	err := kind.Tidwall.Guard(cmp.Or(o.Log.FS, vfs.OS()), dir)
-	if vfs.IsFull(err) {
-		warnings.OrDefault(o.Log.Logger).Warn("tidwall: until the next Open, tidwall/wal may begin an empty log in this directory", "err", err)
-		return nil
-	}
+	err := tidwallkit.Guard(dir, &o.Log)
 	if err == nil && o.Log.FS == nil {
 		shareGuard(dir)
 	}
@@ -28,7 +21,7 @@ func (o *Options) guard(dir string) error {
 func shareGuard(dir string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
-		if !kind.IsGuard(e.Name()) {
+		if !tidwallkit.IsGuard(e.Name()) {
 			continue
 		}
 		model := filepath.Join(dir, frontName)

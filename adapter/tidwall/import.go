@@ -9,10 +9,9 @@ import (
 	"io/fs"
 	"slices"
 
-	"github.com/tidemark/tidemark/internal/detach"
-	"github.com/tidemark/tidemark/internal/format/kind"
 	tidemark "github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
+	"github.com/tidemark/tidemark/wal/tidwallkit"
 )
 
 // ImportOptions are the options of [Import]. The zero value and nil import a log in the Binary
@@ -80,9 +79,9 @@ var errChanged = errors.New("stop the program that writes the old log, and impor
 func Import(ctx context.Context, from, to string, opts *ImportOptions) (Imported, error) {
 	o := *cmp.Or(opts, &ImportOptions{})
 	var found Imported
-	err := imports.Do(ctx, destination{o.Log.FS, to}, func(c *detach.Caller) (err error) {
+	err := tidwallkit.Import(ctx, o.Log.FS, to, func(notify func(func())) (err error) {
 		if progress := o.Progress; progress != nil {
-			o.Progress = func(p Progress) { c.Notify(func() { progress(p) }) }
+			o.Progress = func(p Progress) { notify(func() { progress(p) }) }
 		}
 		found, err = importFrom(ctx, files.OS(), from, to, o)
 		return err
@@ -92,14 +91,6 @@ func Import(ctx context.Context, from, to string, opts *ImportOptions) (Imported
 	}
 	return found, nil
 }
-
-// destination is the directory of a new log.
-type destination struct {
-	fs  tidemark.FS
-	dir string
-}
-
-var imports detach.Jobs[destination]
 
 func importFrom(ctx context.Context, on files.FS, from, to string, opts ImportOptions) (Imported, error) {
 	if opts.Format > JSON {
@@ -134,7 +125,7 @@ func importFrom(ctx context.Context, on files.FS, from, to string, opts ImportOp
 	if err != nil {
 		return Imported{}, err
 	}
-	if isNew(log) || kind.Of(log.Meta()) == kind.Tidwall { // before the copy, since the old program may start at any time
+	if isNew(log) || bytes.HasPrefix(log.Meta(), []byte(metaName)) { // before the copy, since the old program may start at any time
 		if err := o.guard(to); err != nil {
 			return Imported{}, cmp.Or(err, log.Close())
 		}

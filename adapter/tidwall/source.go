@@ -14,8 +14,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/wal/files"
+	"github.com/tidemark/tidemark/wal/tidwallkit"
 )
 
 // This file reads the directories of tidwall/wal.
@@ -40,7 +40,7 @@ type sourceFile struct {
 
 // parseName returns the parts of a segment's name. For another file, ok is false.
 func parseName(e fs.DirEntry) (first uint64, suffix string, ok bool) {
-	if e.IsDir() || len(e.Name()) < nameDigits || kind.IsGuard(e.Name()) && e.Name()[nameDigits:] == endSuffix {
+	if e.IsDir() || len(e.Name()) < nameDigits || tidwallkit.IsGuard(e.Name()) && e.Name()[nameDigits:] == endSuffix {
 		return 0, "", false
 	}
 	first, err := strconv.ParseUint(e.Name()[:nameDigits], 10, 64)

@@ -42,7 +42,9 @@ func checkOneLog(on files.FS, dir string) error {
 // frontName is a file that each log of Tidemark has.
 const frontName = "FRONT"
 
-func isOfTidemark(e fs.DirEntry) bool { return e.Name() == frontName || filepath.Ext(e.Name()) == ".seg" }
+func isOfTidemark(e fs.DirEntry) bool {
+	return e.Name() == frontName || filepath.Ext(e.Name()) == ".seg"
+}
 
 // isUnused reports whether the log of Tidemark in dir has certainly never had an entry.
 func isUnused(dir string) bool {

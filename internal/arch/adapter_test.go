@@ -15,9 +15,8 @@ import (
 
 // Adapters show that the public API is enough for an engine. The go command would let them import
 // all internal packages. They need only internal/owner, which keeps other writers out of their logs, and internal/detach.
-// The guard of a directory comes from the table of kinds, since each copy needs it too.
 const (
-	adaptersImport     = "wal wal/archive wal/files wal/queue wal/streams recovery adapter/compress internal/owner internal/warnings internal/detach internal/format/kind internal/vfs"
+	adaptersImport     = "wal wal/archive wal/files wal/queue wal/streams recovery adapter/compress internal/owner internal/warnings internal/detach wal/tidwallkit"
 	adapterTestsImport = adaptersImport + " fuzz/combined fuzz/oracle wal/waltest internal/testkit/badpage internal/testkit/hang internal/testkit/codectest internal/testkit/scale internal/testkit/child internal/testkit/need internal/testkit/sample internal/testkit/storetest"
 )
 

@@ -92,6 +92,7 @@ var diagram = []row{
 	{"internal/testkit/sampledisk", "wal/waltest internal/testkit/scale"}, // for tests
 	{"internal/testkit/thindisk", "internal/testkit/need"},                // for tests
 	{"internal/testkit/storetest", "wal/archive"},                         // for tests
+	{"wal/tidwallkit", "internal/detach internal/format/kind internal/vfs internal/warnings wal"},
 	{"wal/archive", "internal/detach internal/format/holdmark wal wal/internal/chansync wal/internal/inner wal/streams internal/format/archivefile " +
 		"internal/format/codec internal/format/kind internal/format/machinefmt internal/format/restoremark " +
 		"internal/format/streamop recovery segment internal/vfs internal/warnings"},

@@ -20,6 +20,7 @@ import (
 var withoutRow = map[string]string{
 	"pebblewal.DB.NewIterWithContext": "as in Pebble, the context is only for tracing",
 	"s3store.Open":                    "it uses neither a log nor the bucket",
+	"tidwallkit.Import":               "adapter/tidwall has the row of its only caller",
 }
 
 // Each exported call with a context must return when that ends, also while the disk hangs.
