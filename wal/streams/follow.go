@@ -18,7 +18,7 @@ import (
 // In a read-only set, Follow stops at [Stream.DurableLSN], unless Options.Log.ShowUnsynced is set.
 func (st *Stream) Follow(ctx context.Context, from LSN) iter.Seq2[wal.Record, error] {
 	return func(yield func(wal.Record, error) bool) {
-		r, _, err := st.newReader(from)
+		r, err := st.newFollower(ctx, from)
 		if err != nil {
 			yield(wal.Record{}, err)
 			return
@@ -45,6 +45,34 @@ func (st *Stream) Follow(ctx context.Context, from LSN) iter.Seq2[wal.Record, er
 	}
 }
 
+// newFollower is newReader, but ctx ends the look of a read-only set.
+func (st *Stream) newFollower(ctx context.Context, from LSN) (*reader, error) {
+	if s := st.set; s.readOnly {
+		err := s.lookUntil(ctx, s.refresh)
+		if err != nil {
+			return nil, err
+		}
+	}
+	st.set.lock()
+	defer st.set.mu.Unlock()
+	return st.addReader(from)
+}
+
+// lookUntil calls look, which reads the directory. It returns the error of ctx if that ends first. look then goes on.
+func (s *Set) lookUntil(ctx context.Context, look func()) error {
+	return s.demands.Do(ctx, func() error {
+		look()
+		return nil
+	})
+}
+
+// isProved reports whether the files prove record lsn durable. It returns false once ctx has ended.
+func (st *Stream) isProved(ctx context.Context, lsn LSN) bool {
+	var durable LSN
+	err := st.set.lookUntil(ctx, func() { durable = st.DurableLSN() })
+	return err == nil && lsn <= durable
+}
+
 // wait returns nil once the stream has record lsn, and r may read it.
 func (r *reader) wait(ctx context.Context, lsn LSN, w *watcher) error {
 	st := r.stream
@@ -54,7 +82,7 @@ func (r *reader) wait(ctx context.Context, lsn LSN, w *watcher) error {
 		err, has := st.reaches(lsn, r), lsn < st.next()
 		unproved := r.lacksProof(lsn)
 		st.set.mu.Unlock()
-		if err == nil && has && (!unproved || lsn <= st.DurableLSN()) {
+		if err == nil && has && (!unproved || st.isProved(ctx, lsn)) {
 			return nil
 		}
 		if err = cmp.Or(err, ended); err != nil {

@@ -166,12 +166,18 @@ type reader struct {
 func (st *Stream) newReader(from LSN) (r *reader, end LSN, err error) {
 	st.set.look()
 	defer st.set.mu.Unlock()
+	r, err = st.addReader(from)
+	return r, st.next(), err
+}
+
+// addReader requires mu.
+func (st *Stream) addReader(from LSN) (*reader, error) {
 	if err := st.reaches(from, nil); err != nil {
-		return nil, 0, st.fail(err)
+		return nil, st.fail(err)
 	}
-	r = &reader{stream: st, fetcher: fetcher{set: st.set}, next: from}
+	r := &reader{stream: st, fetcher: fetcher{set: st.set}, next: from}
 	st.readers = append(st.readers, r)
-	return r, st.next(), nil
+	return r, nil
 }
 
 func (r *reader) close() {
