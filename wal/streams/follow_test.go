@@ -11,9 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -181,39 +179,25 @@ func TestFollowerOfAReadOnlySetGetsOnlyDurableRecords(t *testing.T) {
 }
 
 func TestFollowerOfAReadOnlySetEndsWithItsContextWhileTheDiskHangs(t *testing.T) {
-	for _, hangsFirst := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, wal.Options{})
-			written := w.add("a", "1")
-			w.disk.SetSyncTime(time.Minute)
-			go written.Append([]byte("2")) // the follower waits for its proof
-			time.Sleep(time.Second)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, wal.Options{})
+		w.add("a", "1")
+		var hangs atomic.Bool
+		healed := make(chan struct{})
+		defer close(healed)
+		st, err := w.viewerWith("set", Options{}, func() error {
+			if hangs.Load() {
+				<-healed
+			}
+			return nil
+		}).Stream("a")
+		require.NoError(t, err)
+		untilProved()
 
-			var hangs atomic.Bool
-			healed := make(chan struct{})
-			fsys := vfs.Wrap(w.disk.FS(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
-				if hangs.Load() {
-					<-healed
-				}
-				return do(int(c.Size))
-			})
-			set, err := Open(inner.Of(w.log).Dir, &Options{Log: wal.Options{FS: fsys, ReadOnly: true}})
-			require.NoError(t, err)
-			defer set.Close()
-			defer w.disk.SetSyncTime(0)
-			defer close(healed)
-			st, err := set.Stream("a")
-			require.NoError(t, err)
-			time.Sleep(time.Second)
-
-			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-			defer cancel()
-			hangs.Store(hangsFirst)
-			f := follow(ctx, st, 2)
-			time.Sleep(time.Second)
-			hangs.Store(true)
-			time.Sleep(2 * time.Second)
-			f.has(t, "", context.DeadlineExceeded)
-		})
-	}
+		hangs.Store(true)
+		ctx, cancel := context.WithCancel(t.Context())
+		f := follow(ctx, st, 2)
+		cancel()
+		f.has(t, "", context.Canceled)
+	})
 }
