@@ -24,6 +24,7 @@ type Consumer struct {
 		chansync.Mutex
 		reader *wal.Reader // of new items; may be nil
 		at     ID          // the item that reader reads next; 0: it needs a Seek
+		ahead  []Item      // new items that are read already; no abandoned read uses it
 		run    int         // bytes read since the consumer was last at the end of the log
 	}
 }

@@ -298,3 +298,21 @@ func TestACopyOfTheLogLacksFewAcknowledgements(t *testing.T) {
 		require.Less(t, s.Consumers[0].Lag, uint64(150))
 	})
 }
+
+func TestNextWithAContextSharesOneGoroutineAmongItems(t *testing.T) {
+	run(t, queue.Options{}, func(t *testing.T, r *rig) {
+		r.put(1000, 20)
+		c := r.consumer("a")
+		want := queue.ID(1)
+		allocs := testing.AllocsPerRun(640, func() {
+			item, err := c.Next(t.Context())
+			if err != nil || item.ID != want {
+				t.Fatalf("got item %d and %v, want %d", item.ID, err, want)
+			}
+			want++
+		})
+		require.Less(t, allocs, 3.0)
+		require.NoError(t, c.DropBefore(700))
+		require.Equal(t, span(700, 1000), r.take("a"), "items that were read ahead may be dropped")
+	})
+}

@@ -1,7 +1,6 @@
 package queue
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -177,32 +176,6 @@ func (c *Consumer) takeReady(ctx context.Context) (Item, *Damage, error) {
 	}
 }
 
-// readUntil reads an item. ended is the error of ctx if that ends first. The item then stays ready. Requires reading.
-func (c *Consumer) readUntil(ctx context.Context, id ID, isNew bool) (_ Item, readErr, ended error) {
-	if ctx.Done() == nil { // this way allocates nothing
-		c.reads.Wait()
-		item, err := c.read(id, isNew)
-		return item, err, nil
-	}
-	var item Item
-	var err error
-	ended = c.reads.Do(ctx, func() error {
-		item, err = c.read(id, isNew)
-		return nil
-	})
-	if ended != nil {
-		return Item{}, nil, ended
-	}
-	return item, err, nil
-}
-
-func (c *Consumer) read(id ID, isNew bool) (Item, error) {
-	if isNew {
-		return c.readOn(id)
-	}
-	return c.q.read(id)
-}
-
 // settle notes the outcome of a read. It returns nothing if the item was dropped or acknowledged meanwhile.
 func (c *Consumer) settle(id ID, item Item, readErr error) (Item, *Damage, error) {
 	q := c.q
@@ -223,36 +196,4 @@ func (c *Consumer) settle(id ID, item Item, readErr error) (Item, *Damage, error
 	item.Attempts = c.cursor.deliver(id)
 	q.changed()
 	return item, nil, nil
-}
-
-// A reader keeps its largest buffer. So a consumer gives it up after an item, or a backlog, of more than so many bytes.
-const (
-	largeItem = 1 << 20
-	longRun   = 128 << 10
-)
-
-// readOn reads a new item, and reads ahead. Only readUntil may call it.
-func (c *Consumer) readOn(id ID) (item Item, err error) {
-	r := &c.reading
-	switch {
-	case r.reader == nil:
-		r.reader, err = c.q.log.NewReader(id)
-	case r.at != id:
-		err = r.reader.Seek(id)
-	}
-	if err != nil || !r.reader.Next() { // a reader also stops at damage that costs no item
-		r.at = 0
-		return c.q.read(id)
-	}
-	r.at = id + 1
-	record := bytes.Clone(r.reader.Record().Data)
-	r.run += len(record)
-	caughtUp := id == c.q.log.LastLSN()
-	if len(record) > largeItem || caughtUp && r.run > longRun {
-		r.reader = nil
-	}
-	if caughtUp {
-		r.run = 0
-	}
-	return c.q.parse(id, record)
 }

@@ -23,7 +23,7 @@
 //
 //	queue.go       the locks, and Close; open.go, options.go, errors.go
 //	put.go         Put; limits.go admits items; drop.go drops old ones
-//	consumer.go    Ack, Nack, and how a consumer begins and ends; deliver.go has Next
+//	consumer.go    Ack, Nack, and how a consumer begins and ends; deliver.go has Next; read.go reads for it
 //	unreadable.go  sets items aside that have a bad sector, or lack their key
 //	lostend.go     counts the items that a damaged end has cost
 //	skip.go        keeps the IDs of lost items from new ones
