@@ -24,7 +24,7 @@ type KeyUse struct {
 	First    segment.LSN `json:"first,omitempty" doc:"the first of them"`
 	Last     segment.LSN `json:"last,omitempty" doc:"the last of them"`
 	Metas    int64       `json:"metas" doc:"how many metas have it"`
-	Files    []string    `json:"files,omitempty" doc:"the snapshot files that have it, and FRONT if Open asks for it"`
+	Files    []string    `json:"files,omitempty" doc:"the snapshot files and quarantined files that have it, and FRONT if Open asks for it"`
 	Number   *int        `json:"number,omitempty" doc:"with -keys: its place among the keys in FILE, from 1; 0: FILE lacks it"`
 	Encrypts bool        `json:"encrypts,omitempty" doc:"with -keys, true: it is the last key in FILE"`
 }
