@@ -41,9 +41,9 @@ func (a *admission) keepsMark() bool {
 }
 
 // keepMark makes the mark durable in its file, before Open removes the evidence from FRONT or from the newest segment.
-// givesUp says that the recovery ends the log at its damage.
+// givesUp says that the recovery ends the log at its damage. With CoveredLSN, the caller has those records.
 func (a *admission) keepMark(plan *recovery.Plan, givesUp bool) error {
-	needsFile := plan.Front.Ended || givesUp
+	needsFile := plan.Front.Ended || givesUp && a.covered == 0
 	if a.marked || !a.keepsMark() || !needsFile && !plan.Report.EndUnknown {
 		return nil
 	}

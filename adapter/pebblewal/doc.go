@@ -54,10 +54,8 @@
 // runs, such as just after the checkpoint. The replica needs the same Comparer, Merger and
 // AppliedKey. Its FormatMajorVersion and MaxRecordSize must be at least those of the original.
 //
-// All copies have one [ID]. Once a copy takes writes of its own, it uses the same LSNs for other
-// batches. Replicate notices that only if the replica's last batch is still in both logs, and differs.
-// So when you restore a backup or promote a replica, give it a new ID with [Detach] and [Attach].
-// Open and Replicate then refuse to mix its data with that of the other copies.
+// A copy that takes writes of its own uses the same LSNs for other batches. So Open gives a checkpoint or a
+// replica a new [ID], unless Options.Replica is set. Open and Replicate refuse to mix the data of two IDs.
 //
 // # From and to plain Pebble
 //

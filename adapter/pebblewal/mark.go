@@ -16,7 +16,8 @@ const (
 	magic  = family + "1\n"
 )
 
-// ID is the random identity of a database. Its checkpoints and replicas have the same one.
+// ID is the random identity of a database. Its checkpoints and replicas have the same one, until they are
+// opened for writes of their own.
 type ID [16]byte
 
 // meta returns the meta of the log of that database.

@@ -43,6 +43,9 @@ func Open(dir string, opts *Options) (*DB, error) {
 	if err := guardAll(db.opts.fs(), dir); err != nil {
 		return nil, wrap("open "+dir, errors.Join(err, db.shut()))
 	}
+	if err := db.adaptCopy(); err != nil {
+		return nil, wrap("open "+dir, errors.Join(err, db.shut()))
+	}
 	db.calls.Go(db.trimLoop)
 	if db.log.Stats().Segments > manySegments && db.canFlush() {
 		db.warn("flush", db.Flush(context.Background()))
@@ -189,6 +192,8 @@ func (db *DB) start(why purpose) error {
 			"or call Attach with Options.LogIsLost", ErrNoLog, db.opts.LogDir)
 	case why != toUse:
 		return db.bind(m.applied + 1)
+	case m.loose && db.log.Recovery().Copy: // a crash has interrupted adaptCopy
+		return db.bind(m.applied)
 	}
 	it, err := db.pebble.NewIter(db.IterOptions(&pebble.IterOptions{KeyTypes: pebble.IterKeyTypePointsAndRanges}))
 	if err != nil {

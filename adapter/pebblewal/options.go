@@ -59,8 +59,7 @@ type Options struct {
 	Retain uint64
 
 	// Replica makes the DB take batches from [DB.Replicate] alone. Other writes return [ErrRole].
-	// The database does not store this option: to promote a replica, open it without Replica.
-	// Give it a new ID first: see the package comment.
+	// To promote a replica, open it without Replica. It then gets a new [ID].
 	Replica bool
 }
 

@@ -135,7 +135,9 @@ func TestReplicaRefusesAnotherHistory(t *testing.T) {
 
 	restored := open(t, "backup", o)
 	add(t, restored, "a=x", "a=y")
-	require.ErrorIs(t, replica.Replicate(firstRun(t, restored, 3)), pebblewal.ErrMismatch, "two histories are mixed")
+	foreign := firstRun(t, restored, 3)
+	foreign.ID = firstRun(t, db, 2).ID // as in a copy by cp
+	require.ErrorIs(t, replica.Replicate(foreign), pebblewal.ErrMismatch, "two histories are mixed")
 	add(t, db, "a=3")
 	require.Equal(t, io.EOF, pipe(t.Context(), db, 3, func(run pebblewal.Run) error {
 		require.Equal(t, run.First-1, run.Prior)

@@ -230,6 +230,7 @@ var pebblewal = &Kind{
 	outside: func([]byte) *Outside { return &Outside{"the tables of Pebble", "DB.Checkpoint of pebblewal"} },
 
 	OnDamage: Salvages,
+	OnCopy:   Adapts, // it gets a new ID, unless it is a replica
 	Consent:  "If pebblewal.Open then returns ErrMismatch, call Attach with Options.LogIsLost.",
 	Restore: "Restore the database from a checkpoint or another backup. " +
 		"To go on without the batches that Pebble has not flushed, move the log away, and call Attach with Options.LogIsLost",

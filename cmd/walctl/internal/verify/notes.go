@@ -192,6 +192,6 @@ func (v *Result) noteMark(n *Notes) {
 	case v.log.HasMarkedStreams(), v.log.IsMarked() && (k.OnCopy == kind.Stops || k.HasStreams && hasLost):
 		n.addf("The log is a copy, or has given up records. %s", k.Refusal(v.log.Path))
 	case v.log.IsMarked() && hasLost:
-		n.addf("The log was restored, or has given up records. Its program has not started since.")
+		n.addf("The log is a copy, or has given up records.")
 	}
 }
