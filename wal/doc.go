@@ -254,7 +254,7 @@
 //	admit.go       refuses a log that has an owner, was restored, or lacks its journal
 //	readonly.go    Open for reading
 //	read.go        Read; accepted.go reads the records that are not visible yet
-//	reader.go      Reader, Records, Follow; history.go checks the readers of a read-only log
+//	reader.go      Reader, Records; reader_follow.go has Follow; history.go checks the readers of a read-only log
 //	checkpoint.go  Checkpoint
 //	stats.go       counters; histogram.go counts durations
 //	scrub.go       verifies old segments in the background
