@@ -23,6 +23,7 @@ func TestErrorsHaveTheTextsOfTheDocuments(t *testing.T) {
 		"ErrUnknownOutcome": wal.ErrUnknownOutcome, "ErrFailed": wal.ErrFailed, "ErrNoSpace": wal.ErrNoSpace, "ErrNotReady": wal.ErrNotReady,
 		"ErrLocked": wal.ErrLocked, "ErrTooLarge": wal.ErrTooLarge, "ErrTruncated": wal.ErrTruncated, "ErrConflict": wal.ErrConflict,
 		"ErrKey": wal.ErrKey, "ErrCodec": wal.ErrCodec, "ErrNeedsJournal": wal.ErrNeedsJournal, "ErrRestored": wal.ErrRestored,
+		"ErrOwned": wal.ErrOwned,
 	} {
 		errs[name] = err.Error()
 	}

@@ -16,7 +16,7 @@ func (o *Options) guard(dir string) error {
 	return o.translate(err)
 }
 
-// shareGuard gives the guard the permissions of the log, so that whoever may read the log can copy its directory.
+// shareGuard gives the guard the permissions of the log, so that each reader of the log can copy its directory.
 // That fails if another user has made the guard, and the log then works all the same.
 func shareGuard(dir string) {
 	entries, _ := os.ReadDir(dir)

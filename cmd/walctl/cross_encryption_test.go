@@ -87,7 +87,7 @@ func TestCockroach59771ToolsNeedNoKey(t *testing.T) {
 
 	var printed string
 	for _, line := range []string{"repair log", "verify log", "ls log", "stats log", "map log", "dump -groups log", "dump log/FRONT", "rotate log",
-		"backup log copy", "recover log saved", "import saved binary", "export -json log lines", "import lines json", "truncate -before 2 log"} {
+		"backup log copy", "recover log saved", "import saved binary", "export -json log lines", "import lines json", "truncate -keys " + keys + " -before 2 log"} {
 		printed += succeeds(t, fsys, strings.Fields(line)...)
 	}
 	require.NotContains(t, printed+string(read(t, fsys, "saved")), "secret")

@@ -37,9 +37,9 @@ key encrypts. To make the file, or to add a key at its end:
   openssl rand -hex 32 >> FILE
 
 The commands dump, cat, diff, append and drop -consumer need -keys for an encrypted log.
-The others need keys only for the streams of a set, the ages in a queue, or a snapshot in
-an archive. Copies and exports stay encrypted. This makes a plain copy, except of an
-etcdraft node with a snapshot:
+So does truncate, if the log has a meta. The others need keys only for the streams of a
+set, the ages in a queue, or a snapshot in an archive. Copies and exports stay encrypted.
+This makes a plain copy, except of an etcdraft node with a snapshot:
 
   walctl dump -keys FILE -json DIR | walctl import - NEW
 

@@ -133,7 +133,8 @@ func (s *Set) watch(r *reader) *watcher {
 	if w == nil || w.ctx.Err() != nil {
 		w = &watcher{set: s}
 		w.ctx, w.end = context.WithCancelCause(inner.ShowUnsynced(context.Background())) // each loop decides for itself
-		if s.mu.watcher = w; !s.closed.Load() {                                          // otherwise the loop ends before it waits
+		s.mu.watcher = w
+		if !s.closed.Load() { // otherwise the loop ends before it waits
 			s.watchers.Go(func() { w.end(w.run()) })
 		}
 	}
