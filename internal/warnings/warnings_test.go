@@ -89,7 +89,10 @@ func TestDamageGoesToTheDefaultLogger(t *testing.T) {
 			must(file.WriteAt([]byte("rot"), int64(bytes.Index(must(disk.ReadFile(path)), []byte(record)))))
 			require.NoError(t, file.Close())
 
-			_, err := log.Read(log.LastLSN(), nil)
+			var err error
+			for lsn := log.FirstLSN(); err == nil && lsn <= log.LastLSN(); lsn++ { // a set may have added a record of its own
+				_, err = log.Read(lsn, nil)
+			}
 			require.ErrorIs(t, err, wal.ErrCorrupt, name)
 			synctest.Wait()
 			require.Contains(t, lines.String(), "level=ERROR", name)
