@@ -273,10 +273,11 @@ func TestCheckpointVerifiesWhatItCopiesBesideTheWriter(t *testing.T) {
 func TestCloseEndsACheckpointBesideAWriterThatChangesTheLog(t *testing.T) {
 	mem := memfs.NewMem()
 	open(t, Options{FS: mem}).fill(5)
-	tries, closed := 0, make(chan error, 1)
+	tries, copies, closed := 0, false, make(chan error, 1)
 	var beside *Log
 	beside, err := Open("log", &Options{ReadOnly: true, FS: vfs.Wrap(mem, func(c vfs.Call, do func(int) (int, error)) (int, error) {
-		if beside == nil || c.Op != vfs.List || c.Name != "log" {
+		copies = copies || c.Name == "copy" // before that, Checkpoint may list the log to learn its kind
+		if !copies || c.Op != vfs.List || c.Name != "log" {
 			return do(int(c.Size))
 		}
 		if tries++; tries == 2 {
