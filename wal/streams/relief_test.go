@@ -55,14 +55,16 @@ func (w *world) hasNumbered(name string, size int, last LSN) {
 	require.Equal(w.t, last, n, "records of %s", name)
 }
 
-// fillDisk appends to the stream busy until the disk stays full.
+// fillDisk appends to the stream busy until the disk stays full. The set may free some space in each pause.
 func (w *world) fillDisk(batch int) {
-	for range 2 {
+	var err error
+	for round := 0; round < 2 || err == nil; round++ {
 		for w.addNumbered("busy", 16*kib, batch) == nil {
 		}
 		time.Sleep(mostPause)
+		err = w.addNumbered("busy", 16*kib, batch)
 	}
-	require.ErrorIs(w.t, w.addNumbered("busy", 16*kib, batch), wal.ErrNoSpace)
+	require.ErrorIs(w.t, err, wal.ErrNoSpace)
 }
 
 // freesItself requires that a quarter of the disk takes appends again, without a call of Reclaim.
