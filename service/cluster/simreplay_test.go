@@ -52,6 +52,7 @@ func TestSeedReplays(t *testing.T) {
 	for seed := *simFirst; seed < *simFirst+n; seed++ {
 		trace, counts := r.traceOf(seed)
 		again, _ := r.traceOf(seed)
+		require.False(t, r.gaveUp, "each run of seed %d was disturbed: strace shows whether it makes a real system call", seed)
 		for i := range min(len(trace), len(again)) {
 			if trace[i] != again[i] {
 				t.Fatalf("seed %d has two courses, from line %d of its trace:\n%s\n%s", seed, i+1, trace[i], again[i])
@@ -81,6 +82,7 @@ const maxAttempts = 10
 type runner struct {
 	t      *testing.T
 	sysmon *sysmon.Monitor // nil: it cannot be kept asleep on this system
+	gaveUp bool            // on a seed, after maxAttempts disturbed runs
 }
 
 func newRunner(t *testing.T) *runner {
@@ -112,6 +114,9 @@ func (r *runner) simulate(seed uint64, trace io.Writer) *sim {
 			return s
 		}
 		r.t.Logf("seed %d: the runtime has disturbed run %d, which may have taken another course", seed, attempt)
+		if attempt == maxAttempts {
+			r.gaveUp = true
+		}
 		if s.broken != "" || attempt == maxAttempts {
 			return s
 		}

@@ -31,7 +31,11 @@ const TempSuffix = ".tmp"
 // removes it. Two calls for one name must not overlap, since they would share that file. On [OS], the
 // second call of a process returns [ErrLocked]. To keep out other processes, use [FS.Lock].
 func Replace(on FS, name string, perm fs.FileMode, write func(w io.Writer) error) error {
-	if path, err := filepath.Abs(name); err == nil && on == OS() {
+	if on == OS() {
+		path, err := filepath.Abs(name)
+		if err != nil {
+			return fmt.Errorf("replace %s: %w", name, err)
+		}
 		_, taken := replacing.LoadOrStore(path, nil)
 		if taken {
 			return fmt.Errorf("replace %s: %w: another Replace writes it, so wait until that has returned", name, ErrLocked)
