@@ -57,7 +57,7 @@ type saved struct {
 	rewinds []rewind   // that its log has had
 
 	lost     bool // since the copy was made, the log was restored, or may have lost records
-	restored bool // the log was restored from this copy
+	restored bool // the log was restored from a copy that ends where this one does
 }
 
 type history struct {
@@ -73,6 +73,7 @@ type history struct {
 	rewinds []rewind
 	targets [2]*saved
 	copies  []*saved // by other tools
+	resumed string   // the newest segment of the log when it was last restored
 
 	mu     sync.Mutex
 	fault  func(vfs.Call) error
@@ -195,9 +196,18 @@ func (h *history) restore() {
 	put(h.t, h.disk, "log", filesIn(h.t, h.disk, from.dir))
 	require.NoError(h.t, h.open())
 	h.rewinds = from.rewinds
+	h.resumed = h.newest()
 	h.noteLoss()
 	from.lost = false
 	from.restored = true
+}
+
+// newest returns the path of the log's newest segment.
+func (h *history) newest() string {
+	if all := h.log.Segments(); len(all) > 0 {
+		return all[len(all)-1].Path
+	}
+	return ""
 }
 
 func (h *history) noteLoss() {
@@ -227,7 +237,7 @@ func (h *history) damageTail() {
 	if len(now.Records) == 0 {
 		return
 	}
-	newest := h.log.Segments()[len(h.log.Segments())-1].Path
+	newest := h.newest()
 	h.crash((*memfs.State).Newest)
 	undo := func() {}
 	if at := strings.LastIndex(filesIn(h.t, h.disk, "log")[filepath.Base(newest)], now.Records[len(now.Records)-1]); at >= 0 && linksOf(h.t, h.disk, newest) == 1 {
@@ -344,7 +354,7 @@ func (h *history) backUp(target int, crashes bool) {
 	h.count("success despite damage", tr.name == "corrupt")
 	h.count("success after a rewind", s.view != nil && !slices.Equal(s.rewinds, h.rewinds))
 	h.count("success after a restore", s.view != nil && s.lost)
-	*s = saved{dir: s.dir, view: got, rewinds: h.rewinds}
+	*s = saved{dir: s.dir, view: got, rewinds: h.rewinds, restored: h.newest() == h.resumed}
 }
 
 func (h *history) count(outcome string, happened bool) {
@@ -386,7 +396,7 @@ func (h *history) checkFailure(s *saved, tr trouble, err error, before map[strin
 	switch refused := errors.Is(err, fs.ErrExist) && s.view != nil; {
 	case refused && (s.lost || tr.name == "corrupt"):
 		h.counts["refused"]++
-	case refused && rewound && s.restored:
+	case refused && rewound && s.restored: // no file shows that the restore was not from an older copy
 		h.counts["refused: a rewind of its restored log"]++
 	default:
 		require.True(h.t, tr.want != nil && errors.Is(err, tr.want), "the backup fails without a reason: %v", err)
