@@ -20,12 +20,11 @@ func warnOfCopy(logger *slog.Logger, dir string) {
 
 // acceptCopy ends the marks of all groups. Without the option AcceptRestored, streams.Open has refused a set with one.
 func (g *Groups) acceptCopy() error {
-	all := g.set.Streams()
-	if g.set.CheckRestored(all...) == nil {
+	if g.set.CheckRestored() == nil {
 		return nil
 	}
 	warnOfCopy(g.options.Log.Logger, g.dir)
-	return g.set.AcceptRestored(all...)
+	return g.set.AcceptRestored(g.set.Streams()...)
 }
 
 // asideExt ends the name of a file that the log has set aside.

@@ -86,3 +86,25 @@ func TestImportLeavesTheMarkOfACopy(t *testing.T) {
 	require.ErrorIs(t, second(Import(t.Context(), "copy", src, &ImportOptions{Log: o})), wal.ErrRestored)
 	require.ErrorIs(t, second(Open("copy", nil, &Options{Log: o})), wal.ErrRestored)
 }
+
+func TestGroupThatIsNewerThanTheBackupDoesNotStartBlank(t *testing.T) {
+	for name, remedy := range map[string]func(*streams.Set) error{
+		"delete": func(set *streams.Set) error { return must(set.Stream("older")).Delete() },
+		"accept": func(set *streams.Set) error { return set.AcceptRestored(set.Streams()...) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := &streams.Options{Log: wal.Options{FS: wal.NewMemFS()}}
+			set := must(streams.Open("node", o))
+			require.NoError(t, must(OpenStream(set, "older", nil, nil)).Close())
+			require.NoError(t, set.Checkpoint("backup"))
+			require.NoError(t, set.Close())
+
+			set = must(streams.Open("backup", o))
+			defer set.Close()
+			require.ErrorIs(t, second(OpenStream(set, "newer", nil, nil)), wal.ErrRestored)
+			require.Len(t, set.Streams(), 1)
+			require.NoError(t, remedy(set))
+			require.NoError(t, must(OpenStream(set, "newer", nil, nil)).Close())
+		})
+	}
+}

@@ -2,6 +2,7 @@ package hashiraft
 
 import (
 	"fmt"
+
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 )

@@ -38,8 +38,11 @@ type StreamOptions struct {
 // refuses a set with AcceptLoss, ReadOnly, PointInTime, or any policy other than SyncAlways.
 //
 // If another store has the stream open, the error is [wal.ErrLocked]. If the stream has the data of
-// another program, it is [ErrForeign]. If the set is a copy, it is [wal.ErrRestored]. The other errors are fs.ErrNotExist, as in Open, and those of
-// [streams.Set.Create]. While the set has [streams.Set.Nameless] streams, OpenStream creates no store, and returns [wal.ErrCorrupt].
+// another program, it is [ErrForeign]. If the set is a copy, it is [wal.ErrRestored]. The other errors are fs.ErrNotExist, as
+// in Open, and those of [streams.Set.Create].
+//
+// OpenStream creates no store while the set may have lost one. It returns [wal.ErrCorrupt] while the set has
+// [streams.Set.Nameless] streams, and wal.ErrRestored until each raft stream of a copy is accepted or deleted.
 func OpenStream(set *streams.Set, name string, snapshots raft.SnapshotStore, opts *StreamOptions) (_ *Store, err error) {
 	defer wrap(&err, fmt.Sprintf("open stream %.255q", name))
 	if set == nil {
@@ -63,7 +66,8 @@ func OpenStream(set *streams.Set, name string, snapshots raft.SnapshotStore, opt
 	if err == nil {
 		err = st.admitCopy(opts.AcceptRestored)
 	} else if errors.Is(err, fs.ErrNotExist) && !mustExist {
-		if err = s.checkNew(); err == nil {
+		err = cmp.Or(s.checkNew(), st.admitNew(opts.AcceptRestored))
+		if err == nil {
 			st.Stream, err = st.create()
 		}
 	}
@@ -88,6 +92,18 @@ func (st *stream) admitCopy(accepts bool) error {
 	return st.set.AcceptRestored(st.Stream)
 }
 
+// admitNew returns an error if the set may have lost the store of a stream that it lacks.
+func (st *stream) admitNew(acceptsCopy bool) error {
+	if lost := st.set.Nameless(); len(lost) > 0 {
+		return fmt.Errorf("%w: the store may have been in the stream %q, which has lost its name. Delete each stream of "+
+			"Set.Nameless, and join the group again as a new node", wal.ErrCorrupt, lost[0].Name())
+	}
+	if err := st.set.CheckRestored(); err != nil && !acceptsCopy {
+		return fmt.Errorf("the group may have begun after the copy was made: %w", err)
+	}
+	return nil
+}
+
 // address names a stream, which may not exist yet.
 type address struct {
 	set  *streams.Set
@@ -99,10 +115,6 @@ var inUse sync.Map
 
 // create creates the stream with the meta of an empty store, in one sync.
 func (a address) create() (*streams.Stream, error) {
-	if lost := a.set.Nameless(); len(lost) > 0 {
-		return nil, fmt.Errorf("%w: the store may have been in the stream %q, which has lost its name. Delete each stream of "+
-			"Set.Nameless, and join the group again as a new node", wal.ErrCorrupt, lost[0].Name())
-	}
 	var b streams.Batch
 	b.Create(a.name, 1).SetMeta([]byte(metaHead))
 	if err := a.set.AppendBatch(&b); err != nil {

@@ -160,7 +160,7 @@ func (s *Set) begin() error {
 		return err
 	}
 	if s.options.Log.RefuseRestored {
-		if err := s.CheckRestored(s.Streams()...); err != nil {
+		if err := s.CheckRestored(); err != nil {
 			return err
 		}
 	}

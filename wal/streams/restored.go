@@ -56,9 +56,14 @@ func (s *Set) markStreams(hasLostChanges bool) error {
 // CheckRestored returns [wal.ErrRestored] if one of these streams has a raft node that may be in an earlier state
 // than it once was. That holds for each such stream of a backup, a restore or an import, and after a set has given up
 // changes. It ends with [Set.AcceptRestored] or "walctl accept". The adapters for raft call CheckRestored themselves.
+//
+// Without arguments it checks all streams.
 func (s *Set) CheckRestored(streams ...*Stream) error {
 	s.marks.Lock()
 	defer s.marks.Unlock()
+	if len(streams) == 0 && len(s.marks.byStream) > 0 {
+		streams = s.Streams()
+	}
 	for _, st := range streams {
 		if s.marks.byStream[st] != "" {
 			return st.fail(fmt.Errorf("%w: %s", wal.ErrRestored, kind.Set.Refusal(inner.Of(s.log).Dir)))
