@@ -278,6 +278,7 @@ func (m *machine) leave() {
 // cp returns a machine with a copy of each file in dir, and with the host name and the path of m. Its log is closed.
 func (m *machine) cp(tag, dir string) *machine {
 	m.t.Helper()
+	synctest.Wait() // the log renames its next segment in the background
 	c := newMachine(m.t, m.link.bucket, tag)
 	c.host, c.opts, c.beside = m.host, m.opts, m.beside
 	m.ok(c.disk.Mkdir(logDir, 0o700))
