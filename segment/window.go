@@ -29,6 +29,15 @@ func (s *Scanner) SetFirstChunk(n int64) { s.chunk = n }
 // NextChunk returns how many bytes the scan reads next, if there are so many.
 func (s *Scanner) NextChunk() int64 { return s.chunk }
 
+// BufferEnd returns the LSN of the first record that Next cannot reach without a read. It verifies the records before it.
+func (s *Scanner) BufferEnd() LSN {
+	trial := *s
+	trial.limit = min(s.limit, s.bufOff+int64(len(s.buf)))
+	for trial.Next() != StepEnd {
+	}
+	return trial.next
+}
+
 // window returns the n bytes at off. If it cannot read them, it ends the scan and returns nil.
 // off+n is at most the limit.
 func (s *Scanner) window(off, n int64) []byte {

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/commit"
 	"github.com/tidemark/tidemark/wal/internal/holdsfile"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/internal/intake"
 	"github.com/tidemark/tidemark/wal/internal/redo"
 	"github.com/tidemark/tidemark/wal/internal/tail"
@@ -184,6 +185,7 @@ func (l *Log) Close() error {
 			l.closeErr = err
 		}
 	}
+	inner.Of(l).Reads.Wait()
 	if l.stuck != nil {
 		l.stuck.wait()
 	}

@@ -375,6 +375,16 @@ func (r *Reader) withEnd(err error) error {
 // or Close. The caller must not change it.
 func (r *Reader) Record() Record { return r.rec }
 
+// Buffered returns how many more records the reader has in memory. Next reads these without the file system, unless the log
+// drops them. Buffered verifies them, so call it again only when Next has read them.
+func (r *Reader) Buffered() int {
+	if r.at == nil || r.err != nil {
+		return 0
+	}
+	end := min(r.scan.BufferEnd(), r.log.chain.Last.Load()+1)
+	return int(max(end, r.next) - r.next)
+}
+
 // Err returns the error that has ended the reader, or nil.
 func (r *Reader) Err() error { return r.err }
 

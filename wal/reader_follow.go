@@ -66,7 +66,7 @@ func (l *Log) lookForNews(ctx context.Context) (hidden, err error) {
 }
 
 // newFollower is NewReader for Follow.
-func (l *Log) newFollower(ctx context.Context, from LSN) (*Reader, error) {
+func (l *Log) newFollower(ctx context.Context, from LSN) (*follower, error) {
 	var r *Reader
 	begin := func() (err error) {
 		r, err = l.NewReader(from)
@@ -82,7 +82,7 @@ func (l *Log) newFollower(ctx context.Context, from LSN) (*Reader, error) {
 		return nil, err
 	}
 	r.becomeFollower(ctx)
-	return r, nil
+	return &follower{Reader: r}, nil
 }
 
 // Follow is like [Log.Records], and waits for new records at the end of the log. The loop ends with
@@ -91,20 +91,46 @@ func (l *Log) newFollower(ctx context.Context, from LSN) (*Reader, error) {
 // In a read-only log, Follow yields only durable records: see Options.ShowUnsynced.
 func (l *Log) Follow(ctx context.Context, from LSN) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
-		r, err := l.newFollower(ctx, from)
+		f, err := l.newFollower(ctx, from)
 		for err == nil {
-			for err == nil && (l.viewer == nil || r.hasNext()) && r.Next() { // only Wait looks for news, since ctx can end that
-				if !yield(r.rec, nil) {
-					return
-				}
+			var found bool
+			found, err = f.advance(ctx)
+			switch {
+			case err != nil:
+			case !found:
+				err = f.Wait(ctx)
+			case !yield(f.rec, nil):
+				return
+			default:
 				err = ctx.Err()
-			}
-			if err == nil {
-				err = r.Wait(ctx)
 			}
 		}
 		yield(Record{}, err)
 	}
+}
+
+// follower is the reader of one loop over Follow.
+type follower struct {
+	*Reader
+	buffered int // records that Next reads without the file system
+}
+
+// advance is Next, but leaves the look for news to Wait. If ctx ends a read, that goes on, and f must not be used again.
+func (f *follower) advance(ctx context.Context) (bool, error) {
+	if !f.hasNext() {
+		return false, nil
+	}
+	if ctx.Done() == nil || f.buffered > 0 && f.at != nil {
+		f.buffered--
+		return f.Next(), nil
+	}
+	var found bool
+	err := inner.Of(f.log).Reads.Do(ctx, func() error {
+		found = f.Next()
+		f.buffered = f.Buffered()
+		return nil
+	})
+	return err == nil && found, err
 }
 
 // awaitNews returns when the log may have changed, or the error of ctx.

@@ -112,7 +112,7 @@ var diagram = []row{
 		"wal/internal/intake wal/internal/redo wal/internal/supply wal/internal/tail wal/internal/viewer " +
 		"internal/format/codec internal/format/kind internal/format/restoremark recovery segment internal/owner " +
 		"internal/vfs internal/vfs/memfs internal/warnings"},
-	{"wal/internal/inner", "internal/format/holdmark wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/intake wal/internal/viewer " +
+	{"wal/internal/inner", "internal/detach internal/format/holdmark wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/intake wal/internal/viewer " +
 		"internal/format/codec recovery segment internal/owner internal/vfs"},
 	{"wal/internal/intake", "wal/internal/commit internal/format/codec segment"},
 	{"wal/internal/holdsfile", "internal/format/holdmark wal/internal/chain wal/internal/commit segment internal/vfs"},

@@ -33,14 +33,13 @@ import (
 // A hang says which calls of the file system do not return.
 type hang struct {
 	name  string
-	reads bool
 	stops func(vfs.Op) bool
 }
 
 var hangs = []hang{
-	{"syncs", false, func(op vfs.Op) bool { return op == vfs.Sync || op == vfs.SyncDir }},
-	{"changes", false, vfs.Op.Mutates},
-	{"all", true, func(vfs.Op) bool { return true }},
+	{"syncs", func(op vfs.Op) bool { return op == vfs.Sync || op == vfs.SyncDir }},
+	{"changes", vfs.Op.Mutates},
+	{"all", func(vfs.Op) bool { return true }},
 }
 
 func TestEachCallEndsWithItsContextWhileTheDiskHangs(t *testing.T) {
@@ -48,9 +47,6 @@ func TestEachCallEndsWithItsContextWhileTheDiskHangs(t *testing.T) {
 		for _, on := range c.on {
 			for _, s := range situations {
 				for _, h := range hangs {
-					if h.reads && c.traits&readsToAnswer != 0 {
-						continue
-					}
 					t.Run(strings.Join([]string{c.name, on.name, s.name, h.name}, "/"), func(t *testing.T) {
 						synctest.Test(t, func(t *testing.T) { newWorld(t, on).endsInTime(c, s, h) })
 					})
@@ -119,6 +115,7 @@ type world struct {
 
 	add        func([]byte) error
 	addAsync   func([]byte) error // nil: the subject has none
+	followFrom func() wal.LSN     // the last record, for which it calls no file system
 	truncate   func()
 	spared     wal.LSN // records that truncate leaves
 	save       func() error
@@ -292,10 +289,20 @@ func (w *world) openLog(o wal.Options) {
 	w.closers = append(w.closers, l.Close)
 	w.add = func(data []byte) error { return errOf(l.Append(data)) }
 	w.addAsync = func(data []byte) error { return errOf(l.AppendAsync(data)) }
+	w.followFrom = l.LastLSN
 	w.truncate = func() { _ = l.TruncateFront(l.LastLSN() + 1 - w.spared) }
 	w.save = func() error { return l.Reclaim(context.Background()) }
 	w.checkpoint = func() error { return errOf(l.Checkpoint("copy")) }
 	w.stored = func() [][]byte { return w.collect(l.Records(l.FirstLSN())) }
+}
+
+func (w *world) openReadOnlyLog(o wal.Options) {
+	w.openLog(o)
+	o.ReadOnly = true
+	l, err := wal.Open("root/log", &o)
+	require.NoError(w.t, err)
+	w.log = l
+	w.closers = append(w.closers, l.Close)
 }
 
 func (w *world) collect(records func(func(wal.Record, error) bool)) (all [][]byte) {
@@ -351,10 +358,21 @@ func (w *world) openStream(o wal.Options) {
 		return nil
 	}
 	w.addAsync = func(data []byte) error { return errOf(st.AppendAsync(data)) }
+	w.followFrom = st.LastLSN
 	w.truncate = func() { _ = st.TruncateFront(st.LastLSN() + 1 - w.spared) }
 	w.save = func() error { return w.set.Rewrite(context.Background()) }
 	w.checkpoint = func() error { return w.set.Checkpoint("copy") }
 	w.stored = func() [][]byte { return w.collect(st.Records(st.FirstLSN())) }
+}
+
+func (w *world) openReadOnlyStream(o wal.Options) {
+	w.openStream(o)
+	o.ReadOnly = true
+	set, err := streams.Open("set", &streams.Options{Log: o})
+	require.NoError(w.t, err)
+	w.closers = append(w.closers, set.Close)
+	w.stream, err = set.Stream("s")
+	require.NoError(w.t, err)
 }
 
 // marks is a state with the last byte of each record.

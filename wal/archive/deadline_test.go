@@ -28,10 +28,9 @@ type contextCall struct {
 type trait uint8
 
 const (
-	readsToAnswer trait = 1 << iota // it may wait for its own read
-	addsData                        // after an error, except for ErrUnknownOutcome, data must not be stored
-	hasGrace                        // it may take detach.Grace longer
-	stops                           // it does work even if its context has ended
+	addsData trait = 1 << iota // after an error, except for ErrUnknownOutcome, data must not be stored
+	hasGrace                   // it may take detach.Grace longer
+	stops                      // it does work even if its context has ended
 )
 
 var (
@@ -67,8 +66,8 @@ var contextCalls = []contextCall{
 		return w.log.WaitDurable(ctx, p.Last)
 	}},
 	{"wal.Log.Reclaim", logs, 0, func(ctx context.Context, w *world, _ []byte) error { return w.log.Reclaim(ctx) }},
-	{"wal.Log.Follow", logs, readsToAnswer, func(ctx context.Context, w *world, _ []byte) error {
-		return endOf(w.log.Follow(ctx, w.log.LastLSN()))
+	{"wal.Log.Follow", append(logs, aReadOnlyLog), 0, func(ctx context.Context, w *world, _ []byte) error {
+		return endOf(w.log.Follow(ctx, w.followFrom()))
 	}},
 	{"wal.Reader.Wait", logs, 0, func(ctx context.Context, w *world, _ []byte) error {
 		r, err := w.log.NewReader(w.log.LastLSN() + 1)
@@ -98,8 +97,8 @@ var contextCalls = []contextCall{
 	}},
 	{"streams.Set.Reclaim", sets, 0, func(ctx context.Context, w *world, _ []byte) error { return w.set.Reclaim(ctx) }},
 	{"streams.Set.Rewrite", sets, 0, func(ctx context.Context, w *world, _ []byte) error { return w.set.Rewrite(ctx) }},
-	{"streams.Stream.Follow", sets, readsToAnswer, func(ctx context.Context, w *world, _ []byte) error {
-		return endOf(w.stream.Follow(ctx, w.stream.LastLSN()))
+	{"streams.Stream.Follow", append(sets, aReadOnlySet), 0, func(ctx context.Context, w *world, _ []byte) error {
+		return endOf(w.stream.Follow(ctx, w.followFrom()))
 	}},
 
 	{"machine.Machine.Do", machines, addsData, func(ctx context.Context, w *world, data []byte) error {
@@ -201,6 +200,8 @@ var (
 		w.openSet(o)
 		w.openMachine(machine.Options{Set: w.set, Log: wal.Options{Logger: o.Logger}})
 	}}
+	aReadOnlyLog   = subject{"read-only log", (*world).openReadOnlyLog}
+	aReadOnlySet   = subject{"read-only set", (*world).openReadOnlyStream}
 	aFollower      = subject{"follower", (*world).openFollower}
 	aBlockingQueue = subject{"Block", func(w *world, o wal.Options) { w.openQueue(o, queue.Block) }}
 	aDroppingQueue = subject{"DropOldest", func(w *world, o wal.Options) { w.openQueue(o, queue.DropOldest) }}

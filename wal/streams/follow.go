@@ -32,7 +32,7 @@ func (st *Stream) Follow(ctx context.Context, from LSN) iter.Seq2[wal.Record, er
 				break
 			}
 			var record wal.Record
-			if record, err = r.record(lsn); errors.Is(err, wal.ErrNotFound) { // a truncation came between
+			if record, err = r.record(ctx, lsn); errors.Is(err, wal.ErrNotFound) { // a truncation came between
 				err = nil
 			} else if err == nil {
 				if !yield(record, nil) {
@@ -43,6 +43,29 @@ func (st *Stream) Follow(ctx context.Context, from LSN) iter.Seq2[wal.Record, er
 		}
 		yield(wal.Record{}, err)
 	}
+}
+
+// fetchUntil sets r.op to the op at p. If ctx ends a read of the file, that goes on in the background.
+func (r *reader) fetchUntil(ctx context.Context, p place) error {
+	f := &r.fetcher
+	if ctx.Done() == nil {
+		defer f.set.confirm()
+		return f.fetch(p, &r.op)
+	}
+	if err := ctx.Err(); err != nil { // an earlier read may still use f
+		return err
+	}
+	if f.next != 0 && f.next <= p.Pos && p.Pos < r.bufferEnd && f.readUpTo(p.Pos) {
+		return f.set.decode(p.Pos, f.reader.Record().Data, &r.op)
+	}
+	return inner.Of(f.set.log).Reads.Do(ctx, func() error {
+		defer f.set.confirm()
+		err := f.fetch(p, &r.op)
+		if f.next != 0 {
+			r.bufferEnd = f.next + LSN(f.reader.Buffered())
+		}
+		return err
+	})
 }
 
 // newFollower is newReader, but ctx ends the look of a read-only set.
@@ -60,7 +83,7 @@ func (st *Stream) newFollower(ctx context.Context, from LSN) (*reader, error) {
 
 // lookUntil calls look, which reads the directory. It returns the error of ctx if that ends first. look then goes on.
 func (s *Set) lookUntil(ctx context.Context, look func()) error {
-	return s.demands.Do(ctx, func() error {
+	return inner.Of(s.log).Reads.Do(ctx, func() error {
 		look()
 		return nil
 	})

@@ -88,6 +88,28 @@ func TestFollowGoesOnOrEnds(t *testing.T) {
 	}
 }
 
+func TestFollowYieldsNoDroppedRecordFromItsBuffer(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		for _, data := range "12345" {
+			w.add("a", string(data))
+			w.add("b", "x")
+		}
+		st, text := w.add("a"), ""
+		for r, err := range st.Follow(t.Context(), 1) {
+			w.ok(err)
+			text += string(r.Data)
+			if r.LSN == 2 {
+				w.ok(st.TruncateBack(3))
+				w.add("a", "y", "z")
+			}
+			if r.LSN == 5 {
+				break
+			}
+		}
+		require.Equal(t, "123yz", text)
+	})
+}
+
 func TestCloseEndsFollow(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.add("a", "1")

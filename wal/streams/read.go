@@ -2,6 +2,7 @@ package streams
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"iter"
@@ -24,6 +25,7 @@ func (st *Stream) Read(lsn LSN, dst []byte) ([]byte, error) {
 		st.set.refresh()
 	}
 	err := st.read(lsn, nil, &o, func(p place) (err error) {
+		defer st.set.confirm()
 		if data, err = st.set.log.Read(p.Pos, dst); err != nil {
 			return err
 		}
@@ -42,7 +44,14 @@ func (st *Stream) Read(lsn LSN, dst []byte) ([]byte, error) {
 	return append(data[:len(dst)], o.Body...), nil
 }
 
-// read finds record lsn, and calls fetch, which sets o to the op at that place. If that fails, the
+// confirm follows each read of the log. A read-only set so learns whether the writer has moved the record, or replaced the log.
+func (s *Set) confirm() {
+	if s.readOnly {
+		s.refresh()
+	}
+}
+
+// read finds record lsn, and calls fetch, which sets o to the op at that place and then calls confirm. If that fails, the
 // set may have moved the record meanwhile, so read looks again. r is the loop that reads, or nil.
 func (st *Stream) read(lsn LSN, r *reader, o *op, fetch func(place) error) error {
 	s := st.set
@@ -69,11 +78,9 @@ func (st *Stream) read(lsn LSN, r *reader, o *op, fetch func(place) error) error
 		if tried, failed = p, fetch(p); failed == nil {
 			failed = st.verify(lsn, p, o)
 		}
-		if s.readOnly {
-			if s.refresh(); s.losses.Load() != losses { // another log may have had a record at p
-				tried = place{}
-				continue
-			}
+		if s.readOnly && s.losses.Load() != losses { // another log may have had a record at p
+			tried = place{}
+			continue
 		}
 		if failed == nil {
 			return nil
@@ -132,7 +139,7 @@ func (st *Stream) Records(from LSN) iter.Seq2[wal.Record, error] {
 		}
 		for lsn := from; err == nil && lsn < end; lsn++ {
 			var record wal.Record
-			if record, err = r.record(lsn); err == nil && !yield(record, nil) {
+			if record, err = r.record(context.Background(), lsn); err == nil && !yield(record, nil) {
 				return
 			}
 			if errors.Is(err, wal.ErrNotFound) { // a truncation has dropped records that the loop has not read
@@ -154,6 +161,7 @@ type reader struct {
 	news  chan struct{} // holds one: the stream has changed; nil: the loop does not wait
 
 	onlyDurable bool // the loop follows a read-only set, and stops at DurableLSN
+	bufferEnd   LSN  // the fetcher has the positions below it in memory: see fetchUntil
 
 	// Under Set.mu.
 	next    LSN
@@ -190,9 +198,10 @@ func (r *reader) close() {
 	}
 }
 
-func (r *reader) record(lsn LSN) (wal.Record, error) {
-	if err := r.stream.read(lsn, r, &r.op, func(p place) error { return r.fetch(p, &r.op) }); err != nil {
-		return wal.Record{}, err
+// record returns record lsn. After the error of ctx, only close may be called.
+func (r *reader) record(ctx context.Context, lsn LSN) (wal.Record, error) {
+	if err := r.stream.read(lsn, r, &r.op, func(p place) error { return r.fetchUntil(ctx, p) }); err != nil {
+		return wal.Record{}, cmp.Or(ctx.Err(), err)
 	}
 	data, err := r.stream.expand(&r.plain, lsn, &r.op)
 	if err != nil {
@@ -237,11 +246,8 @@ func (f *fetcher) fetch(p place, o *op) (err error) {
 	case f.next == 0 || p.Pos < f.next || p.Pos-f.next > LSN(nearBytes/(p.Size+256)):
 		err = f.reader.Seek(p.Pos)
 	}
-	for err == nil && f.reader.Next() {
-		if record := f.reader.Record(); record.LSN == p.Pos {
-			f.next = p.Pos + 1
-			return f.set.decode(p.Pos, record.Data, o)
-		}
+	if err == nil && f.readUpTo(p.Pos) {
+		return f.set.decode(p.Pos, f.reader.Record().Data, o)
 	}
 	// The error may be of another record.
 	f.next = 0
@@ -250,6 +256,18 @@ func (f *fetcher) fetch(p place, o *op) (err error) {
 		return err
 	}
 	return f.set.decode(p.Pos, f.buf, o)
+}
+
+// readUpTo reports whether the reader has come to the record at pos.
+func (f *fetcher) readUpTo(pos LSN) bool {
+	for f.reader.Next() {
+		if f.reader.Record().LSN == pos {
+			f.next = pos + 1
+			return true
+		}
+	}
+	f.next = 0
+	return false
 }
 
 func (s *Set) decode(pos LSN, record []byte, o *op) error {

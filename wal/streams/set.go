@@ -66,7 +66,7 @@ type Set struct {
 	closed   atomic.Bool   // set under order and mu
 	losses   atomic.Uint64 // counts the times that the log has lost ops; set under order
 	cleaner  cleaner
-	demands  detach.Group // of Reclaim and Rewrite, or of the followers of a read-only set
+	demands  detach.Group // of Reclaim and Rewrite
 	marks    marks
 	watchers sync.WaitGroup
 }
@@ -283,6 +283,5 @@ func (s *Set) shutDown() error {
 	}
 	err := s.log.Close()
 	s.watchers.Wait()
-	s.demands.Wait()
 	return cmp.Or(err, lost)
 }

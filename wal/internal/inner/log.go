@@ -10,6 +10,7 @@
 package inner
 
 import (
+	"github.com/tidemark/tidemark/internal/detach"
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -41,6 +42,8 @@ type Log struct {
 	lasting *holdsfile.Lasting
 
 	whole wholeness
+
+	Reads detach.Group // of the loops over Follow; the log's Close waits for them
 }
 
 // Parts is what wal.Open makes a Log of. It has either a Viewer, or Line and the fields after it.
