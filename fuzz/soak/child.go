@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -82,7 +83,8 @@ func (u *user) open() error {
 	u.disk.opening.Store(true) // recovery writes only to space that its files already have
 	defer u.disk.opening.Store(false)
 	disk := vfs.Wrap(vfs.OS(), u.disk.handle)
-	l, err := wal.Open(u.dir, &wal.Options{FS: disk, SegmentSize: segmentSize, Sync: wal.SyncPolicy(u.policy)})
+	l, err := wal.Open(u.dir, &wal.Options{FS: disk, SegmentSize: segmentSize, Sync: wal.SyncPolicy(u.policy),
+		Logger: slog.New(slog.DiscardHandler)}) // the disk is meant to fill, and the parent takes any output for a failure
 	if err == nil {
 		u.log.Store(l)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -57,7 +58,7 @@ func (r *rig) find(text string) (path string, off int) {
 	synctest.Wait()
 	for path, content := range files(r.t, r.disk, segment.Ext) {
 		if at := bytes.Index(content, []byte(text)); at >= 0 {
-			return path, at
+			return filepath.FromSlash(path), at
 		}
 	}
 	r.t.Fatalf("no segment has %q", text)

@@ -82,7 +82,7 @@ func TestAStoredQueueKeepsItsSkip(t *testing.T) {
 	q, err := queue.Open(filepath.Join(dir, "queue"), nil)
 	require.NoError(t, err)
 	r := &rig{Queue: q, t: t}
-	require.EqualValues(t, skipped+2, r.putOne())
+	require.Equal(t, queue.ID(skipped+2), r.putOne())
 	for n, id := range (ids{1, 2, skipped, skipped + 1}) {
 		item := r.next("a")
 		require.Equal(t, id, item.ID)
