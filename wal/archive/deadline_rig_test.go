@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/detach"
+	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
@@ -42,11 +43,17 @@ var hangs = []hang{
 	{"all", func(vfs.Op) bool { return true }},
 }
 
+// At the quick scale, the test takes each idle subject, and a seventh of the other situations.
 func TestEachCallEndsWithItsContextWhileTheDiskHangs(t *testing.T) {
+	every, n := scale.Pick(t, 7, 1, 1, 1), 0
 	for _, c := range contextCalls {
 		for _, on := range c.on {
 			for _, s := range situations {
 				for _, h := range hangs {
+					n++
+					if s.name != "idle" && n%every != 0 {
+						continue
+					}
 					t.Run(strings.Join([]string{c.name, on.name, s.name, h.name}, "/"), func(t *testing.T) {
 						synctest.Test(t, func(t *testing.T) { newWorld(t, on).endsInTime(c, s, h) })
 					})
