@@ -40,6 +40,10 @@ func (s *Set) holder() string {
 	return ""
 }
 
+// isHeldBack reports whether a hold keeps segments that the set has dropped. Further moves would free nothing. Requires
+// cleaner.working.
+func (s *Set) isHeldBack() bool { return s.log.FirstLSN() < s.cleaner.held.cut && s.holder() != "" }
+
 // noteHeld ends a census. Requires cleaner.working.
 func (s *Set) noteHeld() {
 	h := &s.cleaner.held

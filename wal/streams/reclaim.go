@@ -133,6 +133,8 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 	n, segment := c.dead(), s.worthMoves()
 	padded := c.padded(segment / smallSegments)
 	switch {
+	case full && s.isHeldBack():
+		n = 0
 	case full:
 		n = max(n, c.toLeave(c.live/4))
 	case padded.toLeave(max(c.live*3/4, segment)) > n: // earlier, it would move records that are about to die

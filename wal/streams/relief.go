@@ -87,7 +87,7 @@ func (s *Set) relieve(ctx context.Context) error {
 			}
 		}
 		c := s.takeCensus()
-		if c.keepsBelow(s.log.FirstLSN()) { // an archive lacks them, so a move would gain nothing
+		if c.keepsBelow(s.log.FirstLSN()) || s.isHeldBack() { // an archive or a hold keeps them, so a move would gain nothing
 			return nil
 		}
 		b, err := s.takeBudget()

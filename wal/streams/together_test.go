@@ -113,6 +113,31 @@ func TestFullDiskNamesTheHoldAlsoWhileSmallAppendsFit(t *testing.T) {
 	})
 }
 
+func TestHeldSetDoesNotUseUpItsRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, wal.Options{SegmentSize: 64 * kib})
+		w.disk.SetLimit(1 << 20)
+		hold, err := w.Log().Hold("reader", 1)
+		w.ok(err)
+		w.ok(w.fill("dead", 200, 2*kib).Delete())
+		live := w.fill("live", 10, kib)
+		time.Sleep(time.Minute) // the set drops the dead segments, and the hold keeps them
+		w.fillDisk(kib)
+		w.empty("busy")
+		time.Sleep(time.Minute)
+
+		for range 20 {
+			require.ErrorIs(t, second(live.Append(make([]byte, 250*kib))), wal.ErrNoSpace)
+			_ = w.Reclaim(never) // it may find no space
+			time.Sleep(time.Minute)
+		}
+		require.Greater(t, 1<<20-w.disk.Used(), int64(48*kib), "free bytes")
+		hold.Release()
+		time.Sleep(time.Minute)
+		w.ok(second(live.Append(make([]byte, 250*kib))))
+	})
+}
+
 func TestKeyIsNeededOnlyAfterAChangeAndRetiredByRewrite(t *testing.T) {
 	for _, policy := range []wal.SyncPolicy{wal.SyncAlways, wal.SyncNone} {
 		synctest.Test(t, func(t *testing.T) {
