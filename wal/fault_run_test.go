@@ -198,6 +198,9 @@ func (r *run) append(n int) {
 // reads reads a record; a read may fail only as the disk does.
 func (r *run) reads(lsn wal.LSN, want string) {
 	got, err := r.log.Read(lsn, nil)
+	if r.pages == reverted && lsn > r.log.DurableLSN() && errors.Is(err, wal.ErrCorrupt) {
+		return // a sync in the background has failed since the append, and has taken the record
+	}
 	if err == nil && string(got) != want || !r.asTheDisk(err) {
 		r.problem("Read(%d): %.20q, %v, want %.20q", lsn, got, err, want)
 	}
