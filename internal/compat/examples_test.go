@@ -19,7 +19,7 @@ import (
 )
 
 // quickTests matches the Example functions, and those tests beside them and of the example programs that use no clock.
-const quickTests = `^(Example|TestWayBack|TestTrialOnACheckpoint|TestCommandsPrint|TestReplayGivesTheSameMap|TestSnapshotDropsTheLogItCovers|TestRestoreBringsBackTheStore)`
+const quickTests = `^(Example|TestWayBack|TestTrialOnACheckpoint|TestCommandsPrint|TestReplayGivesTheSameMap|TestStoreIsRestoredAfterAGap|TestSnapshotDropsTheLogItCovers|TestRestoreBringsBackTheStore)`
 
 // These match the files of example programs, and those with Example functions or other blocks of the manual.
 const (
