@@ -47,8 +47,12 @@ func smallSet(t *testing.T) (closed, died *memfs.Mem) {
 	set := openSetIn(t, closed, dir)
 	rest()
 	a := must(set.Create("a", 1))
-	rest()
-	b, gone := must(set.Create(odd, 100)), must(set.Create("gone", 1))
+	rested := time.After(5 * time.Millisecond)
+	time.Sleep(3 * time.Millisecond)
+	b := must(set.Create(odd, 100)) // it may wait a millisecond for the background work, as for a second committer
+	<-rested
+	synctest.Wait()
+	gone := must(set.Create("gone", 1))
 	must(set.Create("empty", 7))
 	appendTo(b, "idle")
 	appendTo(a, "dead", "second", "third", "replaced")
