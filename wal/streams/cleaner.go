@@ -30,7 +30,8 @@ type cleaner struct {
 
 	pace pace
 
-	indexRoom atomic.Int64 // bytes that a relief needs for its index and its recaps
+	indexRoom atomic.Int64 // see Set.indexRoom: its bytes for the ops up to position notedAt
+	notedAt   atomic.Uint64
 	capacity  atomic.Int64 // bytes of the log and of the free space, at the log's last look; 0: plenty, or not known
 
 	refusals atomic.Pointer[refusals] // for Stats; nil before the first

@@ -22,7 +22,7 @@ func (s *Set) keepRoom() {
 	log := inner.Of(s.log)
 	s.noteIndexRoom()
 	space, err := vfs.SpaceOf(log.FS, log.Dir)
-	if err == nil && space.Free < 3*s.sizes.batch+s.sizes.spare+s.cleaner.indexRoom.Load() {
+	if err == nil && space.Free < 3*s.sizes.batch+s.sizes.spare+s.indexRoom() {
 		s.log.Segments() // or the first appends could take the room, before a census has learnt the sizes
 	}
 	log.RaiseKeepFree(s.roomToKeep)
@@ -31,7 +31,7 @@ func (s *Set) keepRoom() {
 // roomToKeep returns the bytes that appends must leave free, on a disk with so many free bytes. It is at most a third
 // of the space that the set can have: a small disk must still take a large record.
 func (s *Set) roomToKeep(free int64) int64 {
-	besides := s.cleaner.indexRoom.Load() + s.sizes.spare
+	besides := s.indexRoom() + s.sizes.spare
 	if free > besides+plenty {
 		s.cleaner.capacity.Store(0)
 		return 0
@@ -54,6 +54,15 @@ func (s *Set) noteIndexRoom() {
 	s.lock()
 	defer s.mu.Unlock()
 	s.cleaner.indexRoom.Store(s.mu.indexBytes()*5/2 + int64(s.journal.applied) + 2*wal.MinSegmentSize)
+	s.cleaner.notedAt.Store(uint64(s.mu.applied))
+}
+
+// indexRoom returns the bytes that a relief needs for its index and its recaps. The cleaner may lag behind the appends, so each
+// op since its last note counts as a live record.
+func (s *Set) indexRoom() int64 {
+	const roomOfRecord = 28 // bytes
+	noted := LSN(s.cleaner.notedAt.Load())
+	return s.cleaner.indexRoom.Load() + roomOfRecord*int64(max(s.log.LastLSN(), noted)-noted)
 }
 
 // budget is the space that a relief may take, in bytes.

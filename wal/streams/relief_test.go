@@ -140,6 +140,20 @@ func (m mix) freesItself(t *testing.T) {
 	}
 }
 
+func TestAppendsKeepTheRoomWhileTheCleanerLags(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := onDiskOf(t, mib, wal.Options{SegmentSize: 64 * kib})
+		resume := w.byHand()
+		for range 88 {
+			w.ok(w.addNumbered("quiet", 100, 4*kib))
+		}
+		w.fillDisk(4 * kib)
+		resume()
+		w.empty("busy")
+		w.freesItself(mib)
+	})
+}
+
 // filledToKeepFree returns a closed set that has left only KeepFree free, as earlier releases did.
 func filledToKeepFree(t *testing.T, disk int64, quiet int) *world {
 	w := onDiskOf(t, disk, wal.Options{})

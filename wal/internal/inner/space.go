@@ -93,7 +93,7 @@ func (l *Log) Room() (total, atOnce int64, err error) {
 }
 
 // RaiseKeepFree makes records leave need(free) bytes of the disk free, if that is more than a positive Options.KeepFree. The
-// log asks at each new segment, after each MiB, and before it refuses an append. need may call only SegmentBytes.
+// log asks at each new segment, after each MiB, and before it refuses an append. need may call only SegmentBytes and LastLSN.
 func (l *Log) RaiseKeepFree(need func(free int64) int64) {
 	l.line.Upkeep().Supply().RaiseKeepFree(need)
 }
