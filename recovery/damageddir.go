@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -33,6 +34,9 @@ func readDamagedDir(cfg Config) (*damagedDir, error) {
 	d := &damagedDir{cfg: cfg}
 	names, err := cfg.FS.List(cfg.Dir)
 	if err != nil {
+		return nil, err
+	}
+	if err := unfinished.Check(cfg.FS, cfg.Dir, names); err != nil {
 		return nil, err
 	}
 	p := Plan{cfg: cfg, dir: &directory{front: slices.Contains(names, segment.FrontName)}}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -27,6 +28,9 @@ type directory struct {
 func list(cfg Config) (*directory, error) {
 	names, err := cfg.FS.List(cfg.Dir)
 	if err != nil {
+		return nil, err
+	}
+	if err := unfinished.Check(cfg.FS, cfg.Dir, names); err != nil {
 		return nil, err
 	}
 	d := &directory{cfg: cfg}

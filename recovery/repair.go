@@ -20,6 +20,10 @@ type Repair struct {
 	Damage string // what does not verify there
 	Action string // what Apply does
 
+	// Guessed says that the repair makes a lost FRONT from the segments. That lacks the mark of a copy, and hides
+	// a loss of the newest segments.
+	Guessed bool
+
 	write []byte         // new bytes at Offset
 	to    string         // a path for the file that no other has
 	front *segment.Front // the content of a new FRONT
@@ -245,6 +249,7 @@ func (m *mender) frontFile() {
 		}
 	}
 	if r.front = m.decidedFront(); r.front != nil {
+		r.Guessed = true
 		r.Action += " from the segments: records that a truncation had dropped may be back, and nothing shows whether a newer segment is missing too"
 		m.add(r)
 	}

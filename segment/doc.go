@@ -33,6 +33,8 @@
 //	                          may be deleted when no writer runs
 //	LEDGER                    the newest acknowledgements of package wal/queue; without it,
 //	                          items may come again
+//	UNFINISHED.seg            a command is making or replacing the log, and readers refuse it:
+//	                          see package internal/unfinished
 //	*.tmp                     a file that is being made, or that waits to be reused;
 //	                          may be deleted when no writer runs
 //	*.quarantined             a segment that a recovery has set aside; never read

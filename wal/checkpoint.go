@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -198,6 +199,9 @@ func findTarget(fsys FS, dir string, s Sidecar) error {
 	names, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = vfs.MakeDir(fsys, dir)
+	}
+	if err == nil {
+		err = unfinished.CheckCopy(fsys, dir, names)
 	}
 	if err != nil || slices.Contains(names, segment.FrontName) {
 		return err

@@ -9,13 +9,12 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/format/kind"
-	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/recovery"
@@ -48,6 +47,7 @@ import (
 //   - [fs.ErrNotExist]: there is no log, and Options.MustExist or Options.ReadOnly is set.
 //   - [ErrNoSpace]: a checkpoint, or a log that ends before Options.CoveredLSN, needs a new segment.
 //     Or FRONT cannot name a new codec.
+//   - An error that names a command to run again: a restore, a repair or another copy to dir has not finished.
 //   - An error that names an invalid option, or an error of the file system.
 //
 // After an error Open has changed nothing, with two exceptions. It may have cut off a torn tail,
@@ -102,6 +102,9 @@ func findDir(dir string, o Options) error {
 			names, err = o.FS.List(dir)
 		}
 	}
+	if err == nil {
+		err = unfinished.Check(o.FS, dir, names)
+	}
 	if err != nil {
 		return fmt.Errorf("wal: %w", err)
 	}
@@ -118,9 +121,6 @@ func mayHoldLog(dir string, names []string, mustExist bool) error {
 		if _, ok := segment.ParseName(name); ok || name == segment.FrontName {
 			return nil
 		}
-	}
-	if slices.Contains(names, restoremark.Restoring) {
-		return fmt.Errorf("wal: a restore to %s runs, or has not finished: wait for it, or run it again", dir)
 	}
 	if mustExist {
 		return fmt.Errorf("wal: no log in %s: %w", dir, fs.ErrNotExist)

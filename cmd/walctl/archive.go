@@ -97,16 +97,12 @@ An archive also lacks the snapshot file of a single etcdraft node.`,
 }
 
 func runEndArchive(out printer, dir logdir.Dir) error {
-	hold, _ := dir.ArchiveHold() // EndArchive reports that error
 	had, err := dir.EndArchive()
 	if err != nil {
 		return fmt.Errorf("archive: %w", err)
 	}
-	if hold != nil && hold.Bytes > 0 {
-		err = edit.FreeDropped(dir)
-	}
-	if err != nil {
-		out.warn("archive: the kept segments stay until the program's next truncation: %s", words.Plain(err))
+	if err := edit.FreeDropped(dir); err != nil {
+		out.warn("archive: the kept segments stay until the program's next truncation: %s", err.Error())
 	}
 	return out.put(endedLine{Dir: dir.Path, Ended: had})
 }
@@ -134,7 +130,7 @@ func runArchive(ctx context.Context, out printer, log content.Log, where string,
 		return exitError, err
 	}
 	if s.Lost > 0 {
-		out.warn("archive: some points cannot be restored: %s", words.Plain(s.Err))
+		out.warn("archive: some points cannot be restored: %s", s.Err.Error())
 	}
 	exit := exitSound
 	if s.Gaps > 0 || s.Lost > 0 {

@@ -35,8 +35,7 @@ OUT shares no file and no block with the log, so damage to the log's files does 
 it. Only another disk protects it from the loss of the disk. Only their owner can read the
 new files, whatever the permissions of OUT are. To share them, run chmod after each backup.
 
-To restore a backup, stop the program and put a copy of OUT in the place of DIR.
-If you are root, give the copy to the user of the program: chown -R USER: DIR.
+To restore a backup, stop the program, and run "walctl restore -replace OUT DIR".
 
 Each run reads and verifies the whole backup, and replaces its damaged files. So it takes
 about as long as "walctl verify OUT", plus the time to copy. If backup says that the log
@@ -51,7 +50,7 @@ until the log has removed its whole segment.`,
 		return t.wholeOrLogOnly(flags, content.Log.RefusePart, func(args []string) (int, error) {
 			done, err := transfer.Backup(t.ctx, t.log(args[0]), args[1], t.base, t.out.progress)
 			if err != nil {
-				return exitError, err
+				return exitError, againWithSpace(err)
 			}
 			for _, warning := range done.Warnings {
 				t.out.warn("backup: %s", warning)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
-	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -111,7 +110,7 @@ func catRecords(out printer, lsns []segment.LSN, read func(segment.LSN) (catLine
 			return exitError, err
 		}
 		if err != nil {
-			out.warn("record %d: %s", lsn, words.Plain(err))
+			out.warn("record %d: %s", lsn, err.Error())
 		}
 	}
 	return exit, nil

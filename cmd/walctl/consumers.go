@@ -98,7 +98,7 @@ func runConsumers(out printer, log content.Log) error {
 		return err
 	}
 	if log.Keys.CannotDecode(readErr) {
-		out.warn("ages are missing: %s", words.Plain(readErr))
+		out.warn("ages are missing: %s", words.Undecoded(readErr))
 		return nil
 	}
 	return fmt.Errorf("ages or bytes are missing: %w", readErr)

@@ -1,12 +1,18 @@
 package main
 
 import (
+	"encoding/json"
 	"regexp"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -20,14 +26,62 @@ import (
 
 var printedLoss = regexp.MustCompile(`walctl (repair -accept-.*)`)
 
-// obey runs repair, and then the command that it prints to accept a loss. It returns the text before that command.
-func obey(t *testing.T, fsys vfs.FS, dir string) (warnings string) {
+// choices returns what repair lists for the log, by the steps.
+func choices(t *testing.T, fsys vfs.FS, dir string, flags ...string) (list []verify.Choice) {
 	t.Helper()
-	out := walctl(fsys, "", "repair", dir).out
-	at := printedLoss.FindStringSubmatchIndex(out)
-	require.NotNil(t, at, out)
-	answers(t, fsys, out[at[2]:at[3]], exitSound, "")
-	return out[:at[0]]
+	for line := range strings.Lines(walctl(fsys, "", append([]string{"repair", "-json", "-search", "0", dir}, flags...)...).out) {
+		var c verify.Choice
+		require.NoError(t, json.Unmarshal([]byte(line), &c), line)
+		if c.Step != "" {
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+func stepsOf(list []verify.Choice) (steps string) {
+	for _, c := range list {
+		steps += " " + string(c.Step)
+	}
+	return strings.TrimSpace(steps)
+}
+
+// take runs the command of a choice, and returns the choice as repair prints it.
+func take(t *testing.T, fsys vfs.FS, c verify.Choice) string {
+	t.Helper()
+	r := walctl(fsys, "", append(c.Command[1:], "-search", "0")...)
+	require.Contains(t, r.out, "done: ", r.errors)
+	endsAsVerify(t, fsys, c.Command[len(c.Command)-1], r)
+	return choiceLine{Choice: c}.String()
+}
+
+// endsAsVerify checks that r has the verdict and the exit code of a fresh verify.
+func endsAsVerify(t *testing.T, fsys vfs.FS, dir string, r result) {
+	t.Helper()
+	fresh := walctl(fsys, "", "verify", dir)
+	verdict, _, _ := strings.Cut(fresh.out, "\n")
+	require.True(t, strings.HasSuffix("\n"+r.out, "\n"+verdict+"\n"), "%s%s", r.out, fresh.out)
+	require.Equal(t, fresh.exit, r.exit, r.out+r.errors)
+}
+
+// choose takes the choice with that step.
+func choose(t *testing.T, fsys vfs.FS, dir string, step verify.Step) string {
+	t.Helper()
+	list := choices(t, fsys, dir)
+	at := slices.IndexFunc(list, func(c verify.Choice) bool { return c.Step == step })
+	require.GreaterOrEqual(t, at, 0, stepsOf(list))
+	return take(t, fsys, list[at])
+}
+
+func givesUp(c verify.Choice) bool { return printedLoss.MatchString(strings.Join(c.Command, " ")) }
+
+// obey takes the first choice that gives something up.
+func obey(t *testing.T, fsys vfs.FS, dir string) string {
+	t.Helper()
+	list := choices(t, fsys, dir)
+	at := slices.IndexFunc(list, givesUp)
+	require.GreaterOrEqual(t, at, 0, stepsOf(list))
+	return take(t, fsys, list[at])
 }
 
 // voter returns the closed log of a raft node. Its newest segment has the entries "five" and "six", and a vote between them.
@@ -91,14 +145,25 @@ func TestNoCrashOfARepairLetsANodeForgetItsVote(t *testing.T) {
 	})
 }
 
-func TestNoAdviceLosesMoreThanAStart(t *testing.T) {
+func TestEachKindGetsItsChoicesWithTheSafestFirst(t *testing.T) {
+	want := map[string]string{
+		"plain":     "from start keep-later reuse-lsns drop-all replace renumber",
+		"tidwall":   "from start keep-later reuse-lsns drop-all replace renumber",
+		"journal":   "from start reuse-lsns replace",
+		"machine":   "from reuse-lsns replace",
+		"queue":     "from start rebuild replace",
+		"otel":      "from start rebuild replace",
+		"etcdraft":  "from rejoin start replace",
+		"hashiraft": "from rejoin start reuse-lsns replace",
+		"pebblewal": "from start reuse-lsns replace",
+	}
 	for _, k := range kind.All() {
+		about := words.For(k)
+		require.Equal(t, k.Grant != 0, about.NoAppend != "" && about.NoTruncate != "", k.ID)
 		fsys := logOfKind(t, k, nil)
 		spoil(t, fsys, "three")
-		out := walctl(fsys, "", "repair", dir).out
-		needsAll := k == kind.Journal || k == kind.Machine
 		if k != kind.Set { // its records are no ops
-			require.Equal(t, needsAll, printedLoss.MatchString(out), "%s: %s", k.ID, out)
+			assert.Equal(t, want[k.ID], stepsOf(choices(t, fsys, dir)), k.ID)
 		}
 	}
 }
@@ -113,7 +178,7 @@ func TestLossThatTheOwnerWouldRefuseIsRefused(t *testing.T) {
 		before := fsys.Hash()
 		require.Equal(t, exitError, walctl(fsys, "", "repair", "-accept-loss", "1-6", "-reuse-lsns", dir).exit, k.ID)
 		require.Equal(t, before, fsys.Hash())
-		require.NotRegexp(t, printedLoss, walctl(fsys, "", "repair", dir).out, k.ID)
+		require.NotContains(t, stepsOf(choices(t, fsys, dir)), verify.ReuseLSNs, k.ID)
 	}
 }
 
@@ -124,7 +189,7 @@ func TestVerifyCallsNoLogSoundThatItsNodeRefuses(t *testing.T) {
 	appendAll(t, l, "a line of an older walctl")
 	require.NoError(t, l.Close())
 	answers(t, fsys, "verify log", exitCorrupt, "the raft node needs the records")
-	answers(t, fsys, "repair log", exitCorrupt, "restore a backup")
+	answers(t, fsys, "repair log", exitCorrupt, "walctl restore -replace")
 }
 
 // The segment before it has no seal, and the next file is unused. So only FRONT shows the loss.
@@ -165,7 +230,7 @@ func TestFailedGiveUpLeavesANodeThatACopyCanRepair(t *testing.T) {
 		return do(int(c.Size))
 	})
 	answers(t, full, "repair -accept-loss 5-6 -reuse-lsns log", exitError, "")
-	answers(t, fsys, "repair -from copy log", exitSound, "the log is whole")
+	answers(t, fsys, "repair -from copy log", exitSound, "sound: nothing is damaged")
 	require.NoError(t, startNode(fsys, dir))
 }
 
@@ -182,7 +247,7 @@ func TestSetSaysWhatItKeepsAndWhichNameIsLost(t *testing.T) {
 		write(t, fsys, path(1), nil)
 
 		require.Contains(t, walctl(fsys, "", "repair", dir).out, "Streams without their names: lost+found/1.")
-		answers(t, fsys, "repair -accept-lost-changes log", exitSound, `stream "lost+found/1" has records 3 to 4`)
+		answers(t, fsys, "repair -accept-lost-changes log", exitCorrupt, `records 3 to 4 in stream "lost+found/1"`)
 		verdict := walctl(fsys, "", "verify", dir).out
 		require.Contains(t, verdict, "corrupt: the name of 1 stream is lost")
 		require.NotContains(t, verdict, "lost anything")

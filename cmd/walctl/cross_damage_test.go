@@ -149,15 +149,15 @@ func repairsOf(r result) string {
 			actions = append(actions, action)
 		}
 	}
-	for _, o := range objects(r.out, "result") {
-		if o["loss"] != nil {
-			actions = append(actions, fmt.Sprintf("nothing, unless you accept the loss of %s", o["loss"]))
-		} else if len(actions) == 0 {
-			actions = append(actions, "nothing")
-		}
-	}
 	if len(actions) == 0 {
-		return "nothing, and says why"
+		actions = append(actions, "nothing")
+	}
+	var steps []string
+	for _, o := range objects(r.out, "choice") {
+		steps = append(steps, fmt.Sprint(o["choice"]))
+	}
+	if steps != nil {
+		actions = append(actions, "then the choices: "+strings.Join(steps, ", "))
 	}
 	return strings.Join(actions, "; ")
 }

@@ -59,7 +59,7 @@ archives the queue, run that first, or the archive gets a gap.`,
 			if consumer != "" {
 				lag, err := edit.DropConsumer(t.log(args[0]), consumer)
 				if err != nil {
-					return exitError, err
+					return exitError, againWithSpace(err)
 				}
 				return exitSound, t.out.put(deletedLine{Consumer: consumer, Lag: lag})
 			}
@@ -109,9 +109,12 @@ func (l dropLine) String() string {
 type deletedLine struct {
 	_        struct{} `doc:"with -consumer: the deleted consumer"`
 	Consumer string   `json:"consumer" doc:"its name"`
-	Lag      uint64   `json:"lag" doc:"how many items it had not acknowledged"`
+	Lag      *uint64  `json:"lag" doc:"how many items it had not acknowledged; null: the queue has no such consumer"`
 }
 
 func (l deletedLine) String() string {
-	return fmt.Sprintf("deleted the consumer %q, which had not acknowledged %s\n", l.Consumer, words.Count(l.Lag, "item"))
+	if l.Lag == nil {
+		return fmt.Sprintf("nothing to drop: the queue has no consumer %.80q. \"walctl consumers\" lists them\n", l.Consumer)
+	}
+	return fmt.Sprintf("deleted the consumer %q, which had not acknowledged %s\n", l.Consumer, words.Count(*l.Lag, "item"))
 }

@@ -294,7 +294,7 @@ func (d *dumper) records(ctx context.Context, pieces iter.Seq2[logdir.Piece, err
 			done, err = d.printPiece(p)
 		}
 		if d.out.json && (errors.Is(err, codec.ErrKey) || errors.Is(err, codec.ErrCodec)) {
-			_ = d.put(failedLine{Failed: words.Plain(err)}) // err is the one to report
+			_ = d.put(failedLine{Failed: words.Undecoded(err)}) // err is the one to report
 		}
 		if done || err != nil {
 			return d.exit, err

@@ -124,7 +124,7 @@ type segmentHead struct {
 func headOf(h *recovery.Head) segmentHead {
 	l := segmentHead{Segment: h.ID, Path: h.Path, Size: h.Size}
 	if h.HeaderErr != nil {
-		l.Error = words.Plain(h.HeaderErr)
+		l.Error = h.HeaderErr.Error()
 		return l
 	}
 	l.Log = h.Header.Log.String()
@@ -275,7 +275,7 @@ func openingText(h *recovery.Head) string {
 	pin := h.First.Prev
 	switch {
 	case h.OpeningErr != nil:
-		return words.Plain(h.OpeningErr)
+		return h.OpeningErr.Error()
 	case pin.ID == 0:
 		return "follows no segment"
 	}

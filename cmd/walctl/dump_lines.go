@@ -93,7 +93,7 @@ type lostLine struct {
 }
 
 func newLostLine(p logdir.Piece) lostLine {
-	l := lostLine{Lost: [2]*segment.LSN{&p.LSN, &p.Last}, Why: words.Plain(p.Why), text: lostText(p)}
+	l := lostLine{Lost: [2]*segment.LSN{&p.LSN, &p.Last}, Why: p.Why.Error(), text: lostText(p)}
 	if p.Last == recovery.Unknown {
 		l.Lost[1] = nil
 	}
@@ -105,7 +105,7 @@ func lostText(p logdir.Piece) string {
 	lost := recovery.Piece{LSN: p.LSN, Last: p.Last, Why: p.Why}
 	var c *segment.CorruptError
 	if !errors.As(p.Why, &c) {
-		return words.Gap(lost) + ": " + words.Plain(p.Why)
+		return words.Gap(lost) + ": " + p.Why.Error()
 	}
 	lost.Path = c.Path
 	lost.Offset = c.Offset

@@ -39,7 +39,7 @@ func TestDumpPrintsThePartThatIsAskedFor(t *testing.T) {
 		"dump -follow " + path(1):  "-follow needs the directory of a log",
 		"cat log 0":                `"0" is no LSN`,
 		"cat log six":              `"six" is no LSN`,
-		"cat log 7":                "record 7: LSN 7 is above the last LSN, 6",
+		"cat log 7":                "record 7: wal: LSN 7 is above the last LSN, 6",
 		"cat log":                  "got 1 arguments",
 		"diff log":                 "got 1 arguments",
 		"diff log nowhere":         "B: ",
@@ -61,13 +61,13 @@ func TestRawSaysWhatIsLostBesideTheData(t *testing.T) {
 	require.Equal(t, exitSound, walctl(fsys, "", "dump", "-from", "4", dir).exit)
 	r = walctl(fsys, "", "cat", dir, "2", "3", "4")
 	require.Equal(t, "twofour", r.out)
-	require.Contains(t, r.errors, "walctl: record 3: log/")
+	require.Contains(t, r.errors, "walctl: record 3: segment: log/")
 	require.Equal(t, exitCorrupt, r.exit)
 }
 
 func TestDumpNamesTheReason(t *testing.T) {
 	for name, says := range map[string]string{
-		"unreadable":                             "missing: records 3 to 4: log/0000000000000002.seg: at 0: the disk cannot read it",
+		"unreadable":                             "missing: records 3 to 4: segment: log/0000000000000002.seg: at 0: the disk cannot read it",
 		"last segment of a closed log cut short": "log/0000000000000003.seg at 4480: the file was cut short: it has 4480 bytes of at least 4544",
 		"newer version of a segment":             "version 2 is not known",
 		"missing segment":                        "missing: records 3 to 4: log/0000000000000002.seg at 0: the file is missing",

@@ -133,7 +133,7 @@ func printSaved(ctx context.Context, w io.Writer, log content.Log, s transfer.Sa
 		fmt.Fprintf(w, "Only the log is saved, without %s.\n", outside.What)
 	}
 	if s.SnapshotErr != nil {
-		fmt.Fprintf(w, "missing: %s\n", words.Plain(s.SnapshotErr))
+		fmt.Fprintf(w, "missing: %s\n", s.SnapshotErr.Error())
 		exit = exitCorrupt
 	}
 	return exit

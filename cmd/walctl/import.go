@@ -19,7 +19,8 @@ var importCommand = command{
 Makes a new log in DIR from the file IN, or from the standard input if IN is "-". DIR
 must not exist, or be empty. The log gets the records with their LSNs, batches and metas.
 IN is from "walctl recover" or "walctl export", with or without -json. If import fails,
-it leaves no log. If new records will get LSNs that the saved log had, import says so.
+it leaves no log. If it is stopped, Open refuses DIR until you have run it again.
+If new records will get LSNs that the saved log had, import says so.
 
 If records are missing in IN, import refuses it, unless you say what to do:
 
@@ -77,9 +78,9 @@ create DIR for the user of the program.`,
 		flags.Uint64Var((*uint64)(&o.To), "to", transfer.NoEnd, "leave out the records after this `LSN`")
 		flags.Int64Var(&o.SegmentSize, "segment-size", wal.DefaultSegmentSize, "start a new segment after `BYTES`")
 		return func(args []string) (int, error) {
-			imported, err := transfer.Import(t.ctx, args[0], t.dir(args[1]), o)
+			imported, err := transfer.Import(t.ctx, args[0], t.target(args[1]), o)
 			if err != nil {
-				return exitError, err
+				return exitError, againWithSpace(err)
 			}
 			return exitSound, t.out.put(importedLine(imported))
 		}
@@ -109,14 +110,15 @@ func (l importedLine) String() string {
 		s += fmt.Sprintf("\nIn this set of streams, the gaps are filled with %s. To see what the streams have lost: "+
 			"walctl verify %s", words.Count(l.Empty, "empty record"), human.ShellWord(l.Dir))
 	}
-	if l.OldMeta && l.Kind.LostMeta != "" {
-		s += "\n" + l.Kind.LostMeta
+	about := words.For(l.Kind)
+	if l.OldMeta && about.LostMeta != "" {
+		s += "\n" + about.LostMeta
 	}
 	switch {
 	case l.Kind.OnCopy == kind.Stops, l.Kind.HasStreams:
 		s += "\n" + l.Kind.Refusal(l.Dir)
-	case l.HasLost && l.Kind.Consent != "":
-		s += "\n" + l.Kind.Consent
+	case l.HasLost && about.Consent != "":
+		s += "\n" + about.Consent
 	}
 	if l.Kind != kind.Plain {
 		s += "\nThis log has a new id. If it has an archive or a backup, begin a new one."

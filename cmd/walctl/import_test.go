@@ -133,7 +133,7 @@ func TestImportChangesNothingThatIsThere(t *testing.T) {
 		before := fsys.Hash()
 		r := walctl(fsys, saved, "import", "-", dir)
 		require.Equal(t, 1, r.exit)
-		require.Contains(t, r.errors, "is not empty: it has "+"0000000000000001.seg")
+		require.Contains(t, r.errors, "is not empty: it has a log")
 		require.Equal(t, 1, walctl(fsys, "", "export", dir, path(1)).exit)
 		require.Equal(t, before, fsys.Hash())
 	})
@@ -299,7 +299,7 @@ func TestSecondImportLeavesTheFirstAlone(t *testing.T) {
 			}
 			return do(int(c.Size))
 		}), saved, "import", "-", "copy")
-		require.Contains(t, second.errors, "locked")
+		require.Contains(t, second.errors, "a program has the log in copy open")
 		require.Zero(t, r.exit, r.errors)
 		require.Equal(t, contents(t, fsys, dir), contents(t, fsys, "copy"))
 	})

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/census"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
@@ -11,7 +10,6 @@ import (
 	"github.com/tidemark/tidemark/internal/format/machinefmt"
 	"github.com/tidemark/tidemark/internal/format/queuefmt"
 	"github.com/tidemark/tidemark/segment"
-	"github.com/tidemark/tidemark/wal"
 )
 
 // This file has the lines about a set of streams, a state machine or a queue that ls, stats and dump share.
@@ -19,12 +17,10 @@ import (
 type setLine struct {
 	_ struct{} `doc:"only for a set of streams: the set"`
 	picture.Set
-
-	undecoded bool // Error is no damage
 }
 
 func (l setLine) String() string {
-	if l.undecoded {
+	if l.Undecoded {
 		return "\na set of streams: " + l.Error + "\n"
 	}
 	if l.Error != "" {
@@ -56,7 +52,7 @@ func (l streamLine) String() string {
 // printSet prints a set and the chosen streams. order says which come first.
 func printSet(out printer, log content.Log, choose census.Choice, order string) error {
 	set, list := census.DescribeSet(log, choose)
-	if err := out.put(setLine{Set: set, undecoded: strings.Contains(set.Error, wal.ErrKey.Error())}); err != nil {
+	if err := out.put(setLine{Set: set}); err != nil {
 		return err
 	}
 	if err := printStreams(out, list); err != nil {

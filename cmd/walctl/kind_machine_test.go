@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/internal/testkit/codectest"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -135,7 +136,7 @@ func TestMachineKeepsItsStateBeforeADamagedBatch(t *testing.T) {
 	answers(t, fsys, "import -keep-to-gap out new", exitSound, "archive or a backup, begin a new one")
 	answers(t, fsys, "repair log", exitCorrupt, "repair -accept-loss 6-8 -reuse-lsns log")
 	answers(t, fsys, "repair -accept-loss 6-8 -drop-all log", exitError, "records that a state machine needs")
-	answers(t, fsys, "repair -accept-loss 6-8 -reuse-lsns log", exitSound, "NewTimeline")
+	answers(t, fsys, "repair -accept-loss 6-8 -reuse-lsns log", exitSound, "new timeline")
 	require.Equal(t, beforeBatch, shouted(t, dir, onLog(fsys)))
 	require.Equal(t, beforeBatch, shouted(t, "new", onLog(fsys)))
 }
@@ -147,10 +148,10 @@ func TestDamagedSnapshotOfAMachineNeedsACopy(t *testing.T) {
 		write(t, fsys, "copy/"+name, read(t, fsys, dir+"/"+name))
 	}
 	spoil(t, fsys, "SECOND")
-	answers(t, fsys, "verify log", exitCorrupt, kind.Machine.Restore)
-	answers(t, fsys, "repair -accept-loss 3-8 -reuse-lsns log", exitError, kind.Machine.Restore)
+	require.Equal(t, "from replace", stepsOf(choices(t, fsys, dir)))
+	answers(t, fsys, "repair -accept-loss 3-8 -reuse-lsns log", exitError, "no record was given up")
 	answers(t, fsys, "recover log out", exitCorrupt, "")
-	answers(t, fsys, "import -keep-to-gap out new", exitCorrupt, kind.Machine.Restore)
+	answers(t, fsys, "import -keep-to-gap out new", exitCorrupt, "Restore a backup")
 	answers(t, fsys, "repair -from copy log", exitSound, "")
 	require.Equal(t, wholeMachine, shouted(t, dir, onLog(fsys)))
 }
@@ -159,10 +160,13 @@ func TestDamageThatTheSnapshotCoversCostsNothing(t *testing.T) {
 	fsys := memfs.NewMem()
 	fillMachine(t, dir, onLog(fsys), 2)
 	spoil(t, fsys, "second")
-	answers(t, fsys, "repair log", exitCorrupt, "import -from 3 OUT NEW")
+	require.Equal(t, "from start keep-later", stepsOf(choices(t, fsys, dir)))
 	answers(t, fsys, "recover log out", exitCorrupt, "")
 	answers(t, fsys, "import -from 3 out new", exitSound, "")
-	require.Equal(t, wholeMachine, shouted(t, "new", onLog(fsys)))
+	require.Contains(t, choose(t, fsys, dir, verify.KeepLater), "nothing: the snapshot covers record 2")
+	for _, name := range []string{dir, "new"} {
+		require.Equal(t, wholeMachine, shouted(t, name, onLog(fsys)))
+	}
 }
 
 func TestMachineWithAllItsRecordsGetsOneRemedy(t *testing.T) {
@@ -175,15 +179,9 @@ func TestMachineWithAllItsRecordsGetsOneRemedy(t *testing.T) {
 				write(t, fsys, dir+"/"+name, data)
 			}
 		}
-		for _, command := range []string{"verify", "repair"} {
-			out := walctl(fsys, "", command, dir).out
-			require.Contains(t, out, "No record is missing")
-			require.NotContains(t, out, "-accept-loss")
-			require.Equal(t, 1, strings.Count(out, "walctl import"), out)
-		}
-		walctl(fsys, "", "recover", dir, "out")
-		answers(t, fsys, "import out new", exitSound, "")
-		require.Equal(t, wholeMachine, shouted(t, "new", onLog(fsys)))
+		require.Equal(t, "from rebuild", stepsOf(choices(t, fsys, dir)))
+		choose(t, fsys, dir, verify.Rebuild)
+		require.Equal(t, wholeMachine, shouted(t, dir, onLog(fsys)))
 	}
 }
 
@@ -213,12 +211,12 @@ func TestMachineOnAStreamKeepsItsStateBeforeADamagedBatch(t *testing.T) {
 	for _, name := range []string{dir, "new"} {
 		require.Equal(t, "refused", shoutedInSet(t, fsys, name, "a"))
 		const remedy = "repair -stream a -accept-loss 6-8 -reuse-lsns "
-		answers(t, fsys, "verify "+name, exitCorrupt, remedy+name)
+		answers(t, fsys, "repair "+name, exitCorrupt, remedy+name)
 		answers(t, fsys, "repair -stream a "+name, exitError, "needs -accept-loss")
 		answers(t, fsys, "repair -stream a -accept-loss 7-8 -reuse-lsns "+name, exitError, "would give up 6-8")
-		answers(t, fsys, "repair -stream b -accept-loss 6-8 -reuse-lsns "+name, exitError, "nothing to give up")
-		answers(t, fsys, "repair -stream plain -accept-loss 6-8 -reuse-lsns "+name, exitError, "no state machine")
-		answers(t, fsys, remedy+name, exitSound, "records 3 to 5")
+		answers(t, fsys, "repair -stream b -accept-loss 6-8 -reuse-lsns "+name, exitError, "has lost nothing")
+		answers(t, fsys, "repair -stream plain -accept-loss 6-8 -reuse-lsns "+name, exitError, "has lost nothing")
+		require.Contains(t, choose(t, fsys, name, verify.ReuseLSNs), `records 6 to 8 in stream "a"`)
 		require.Equal(t, beforeBatch, shoutedInSet(t, fsys, name, "a"))
 		require.Equal(t, wholeMachine, shoutedInSet(t, fsys, name, "b"))
 	}
@@ -230,7 +228,7 @@ func TestAcceptedLossOfASetGivesNoPartOfAMachine(t *testing.T) {
 		exit                   int
 	}{
 		{"fifth", "-accept-loss 6-8", beforeBatch, exitSound},
-		{"SECOND", kind.Machine.Restore, "refused", exitError},
+		{"SECOND", "walctl restore -replace", "refused", exitError},
 	} {
 		fsys := twoMachines(t)
 		spoil(t, fsys, c.damaged)
@@ -240,7 +238,7 @@ func TestAcceptedLossOfASetGivesNoPartOfAMachine(t *testing.T) {
 			require.NoError(t, set.Close())
 		}
 		require.Equal(t, "refused", shoutedInSet(t, fsys, dir, "a"))
-		answers(t, fsys, "verify log", exitCorrupt, c.advice)
+		answers(t, fsys, "repair log", exitCorrupt, c.advice)
 		answers(t, fsys, "repair -stream a -accept-loss 6-8 -reuse-lsns log", c.exit, "")
 		require.Equal(t, c.state, shoutedInSet(t, fsys, dir, "a"))
 	}
@@ -296,7 +294,7 @@ func TestKilledSetNamesTheRemedyForADamagedSnapshot(t *testing.T) {
 	_, err := streams.Open(dir, &streams.Options{Log: onLog(killed).Log})
 	require.ErrorIs(t, err, wal.ErrCorrupt)
 	require.ErrorContains(t, err, "walctl verify")
-	answers(t, killed, "verify log", exitCorrupt, "To take what is damaged from a backup or another copy: walctl repair -from COPY ")
+	answers(t, killed, "verify log", exitCorrupt, "walctl repair -from COPY ")
 }
 
 func TestDropLeavesAWholeStateOfAMachineOrNone(t *testing.T) {
@@ -316,17 +314,10 @@ func TestDropLeavesAWholeStateOfAMachineOrNone(t *testing.T) {
 				write(t, moved, dir+"/"+file.Name(), must(after.ReadFile("data/log/"+file.Name())))
 			}
 			answers(t, moved, "drop log", exitSound, "gave up")
-			advice, repaired := walctl(moved, "", "repair", dir).out, dir
-			if strings.Contains(advice, "walctl import OUT NEW") {
-				walctl(moved, "", "recover", dir, "out")
-				answers(t, moved, "import out new", exitSound, "")
-				repaired = "new"
+			if slices.ContainsFunc(choices(t, moved, dir), givesUp) {
+				obey(t, moved, dir)
 			}
-			if _, remedy, ok := strings.Cut(advice, "To end it there: walctl "); ok {
-				remedy, _, _ = strings.Cut(remedy, "\n")
-				answers(t, moved, remedy, exitSound, "")
-			}
-			require.Contains(t, states, shouted(t, repaired, onLog(moved)))
+			require.Contains(t, states, shouted(t, dir, onLog(moved)))
 		}
 	}
 	newest := must(m.DoBatch(t.Context(), []byte("seventh"), []byte("eighth")))[1]
@@ -363,7 +354,9 @@ func TestDamageThatAStoreHasSavedCostsNothing(t *testing.T) {
 		runStore(t, dir, onLog(fsys), 0, "first", "second", "third")
 		spoil(t, fsys, damaged)
 		remedy := fmt.Sprintf("import -from %d ", saved+1)
-		answers(t, fsys, "repair log", exitCorrupt, remedy)
+		later := fsys.Clone()
+		require.Contains(t, choose(t, later, dir, verify.KeepLater), fmt.Sprintf("has saved all up to LSN %d", saved))
+		require.EqualValues(t, 3, runStore(t, dir, onLog(later), saved))
 		answers(t, fsys, "recover log out", exitCorrupt, "")
 		answers(t, fsys, remedy+"out new", exitSound, "")
 		require.EqualValues(t, 3, runStore(t, "new", onLog(fsys), saved))
@@ -378,7 +371,7 @@ func TestDamageThatAStoreOnAStreamHasSavedCostsNothing(t *testing.T) {
 	runStore(t, "a", machine.Options{Set: set}, 0, "first", "second", "third")
 	require.NoError(t, set.Close())
 	spoil(t, fsys, "second")
-	answers(t, fsys, "verify log", exitCorrupt, "If its store has saved LSN 2")
+	answers(t, fsys, "repair log", exitCorrupt, "2. Try to start the program as it is")
 	set = openSetIn(t, fsys, dir)
 	defer set.Close()
 	require.EqualValues(t, 3, runStore(t, "a", machine.Options{Set: set}, 2))

@@ -144,8 +144,8 @@ func TestEachCopyOfAQueueHasItsItemsAndConsumers(t *testing.T) {
 		short := regexp.MustCompile(`{"lsn":[3-5].*\n`).ReplaceAllString(dumped, "")
 		require.Contains(t, walctl(fsys, short, "import", "-", "short").errors, "has got item 3, but the queue ends at 2")
 		require.Zero(t, walctl(fsys, short, "import", "-records-only", "-", "short").exit)
-		answers(t, fsys, "verify short", exitCorrupt, "Restore the queue")
-		answers(t, fsys, "repair short", exitCorrupt, "Restore the queue")
+		answers(t, fsys, "verify short", exitCorrupt, "has got item 3")
+		answers(t, fsys, "repair short", exitCorrupt, "walctl restore -replace")
 	})
 }
 
@@ -154,21 +154,21 @@ func TestEachAdviceForADamagedQueueHolds(t *testing.T) {
 		copyDir(t, fsys, dir, fsys, "copy")
 		wipeItem(t, fsys, 4)
 		copyDir(t, fsys, dir, fsys, "passed")
-		answers(t, fsys, "verify passed", exitCorrupt, "The program also starts as it is")
+		answers(t, fsys, "verify passed", exitCorrupt, "the program starts, but cannot read record 4")
 		require.Equal(t, "item2 damaged4 item5 new", mailed(t, fsys, "passed", c))
 
 		copyDir(t, fsys, dir, fsys, "repaired")
-		answers(t, fsys, "repair -from copy repaired", exitSound, "the log is whole")
+		answers(t, fsys, "repair -from copy repaired", exitSound, "sound: nothing is damaged")
 		require.Equal(t, "item2 item4 item5 new", mailed(t, fsys, "repaired", c))
 
 		require.NoError(t, fsys.Remove("log/FRONT"))
-		answers(t, fsys, "verify log", exitCorrupt, "the program does not start")
+		answers(t, fsys, "verify log", exitCorrupt, "Open refuses this log")
 		answers(t, fsys, "recover log out", exitCorrupt, "")
 		for _, flag := range []string{"-renumber", "-keep-to-gap", "-from 5"} {
 			answers(t, fsys, "import out new "+flag, exitError, "this is a queue")
 		}
 		answers(t, fsys, "import out new", exitSound, "lacks 1 item")
-		answers(t, fsys, "verify new", exitCorrupt, "the log lacks 1 item")
+		answers(t, fsys, "verify new", exitCorrupt, "the program starts, but lacks 1 item")
 		store := t.TempDir()
 		answers(t, fsys, "archive new "+store, exitSound, "")
 		if c != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -140,7 +141,7 @@ func TestMapShowsTheStreamsThatHoldTheLog(t *testing.T) {
 		require.NoError(t, json.Unmarshal([]byte(walctl(fsys, "", "map", "-json", dir).out), &m))
 		require.Equal(t, odd, string(m.Holders[0].Name))
 		spoil(t, fsys, "third")
-		require.Contains(t, walctl(fsys, "", "map", dir).out, "<h1>1 record of the streams cannot be read.")
+		require.Contains(t, walctl(fsys, "", "map", dir).out, "<h1>1 record of the streams cannot be read; the program starts.")
 	})
 }
 
@@ -210,14 +211,10 @@ func TestNoLossIsAcceptedThatRecoverAvoids(t *testing.T) {
 		b := read(t, fsys, path(1))
 		b[segment.HeaderSize+45] ^= 0xff
 		write(t, fsys, path(1), b)
-		for _, args := range [][]string{{"verify", dir}, {"repair", "-search", "1", "-accept-lost-changes", dir}} {
-			r := walctl(fsys, "", args...)
-			require.Equal(t, exitCorrupt, r.exit, r.out)
-			require.Contains(t, r.out, "walctl recover")
-			require.NotContains(t, r.out, "-accept-lost-changes")
-		}
-		walctl(fsys, walctl(fsys, "", "recover", dir, "-").out, "import", "-", "new")
-		require.Equal(t, wholeSet, streamsIn(t, fsys, "new"))
+		answers(t, fsys, "repair -search 1 -accept-lost-changes log", exitError, "-rebuild gets them back")
+		require.Equal(t, "from rebuild replace", stepsOf(choices(t, fsys, dir)))
+		choose(t, fsys, dir, verify.Rebuild)
+		require.Equal(t, wholeSet, streamsIn(t, fsys, dir))
 	})
 }
 

@@ -108,9 +108,9 @@ func TestAdviceForAHiddenOwnerAsksForKeys(t *testing.T) {
 	fsys := logOfKind(t, kind.Plain, must(wal.NewCodec(wal.CodecOptions{Keys: wal.KeyFile(file)})))
 	write(t, fsys, path(3), read(t, fsys, path(3))[:4500])
 	out := walctl(fsys, "", "repair", dir).out
-	require.Contains(t, out, "pass -keys")
-	require.NotRegexp(t, printedLoss, out)
-	require.Regexp(t, printedLoss, walctl(fsys, "", "repair", "-keys", file, dir).out)
+	require.Contains(t, out, "2. Pass the keys")
+	require.Contains(t, out, "Only if: the program uses no adapter")
+	require.NotContains(t, walctl(fsys, "", "repair", "-keys", file, dir).out, "no adapter")
 }
 
 func TestTruncationOfAllEntriesNamesTheOptionThatTidwallNeeds(t *testing.T) {

@@ -141,7 +141,7 @@ func logOf(s *logdir.Survey) logLine {
 	}
 	switch {
 	case s.FrontErr != nil:
-		l.FrontError = words.Plain(s.FrontErr)
+		l.FrontError = s.FrontErr.Error()
 	case !s.FrontWhole:
 		l.FrontError = "one of its two slots is damaged"
 	}
@@ -155,7 +155,7 @@ func logOf(s *logdir.Survey) logLine {
 		return l
 	}
 	if refusal := s.Plan.Refusal(); refusal != nil {
-		l.Damaged = words.Plain(refusal)
+		l.Damaged = refusal.Error()
 		l.verdict = fmt.Sprintf("damaged: %s: see \"walctl verify\"", l.Damaged)
 		if l.FrontError == l.Damaged {
 			l.FrontError = ""
@@ -177,7 +177,7 @@ func (l logLine) String() string { return l.verdict + "\n" + l.front }
 
 func frontText(s *logdir.Survey) string {
 	if s.FrontErr != nil {
-		return fmt.Sprintf("FRONT: %s\n", words.Plain(s.FrontErr))
+		return fmt.Sprintf("FRONT: %s\n", s.FrontErr.Error())
 	}
 	f := s.Front
 	text := fmt.Sprintf("FRONT of log %s: first LSN %d, ", f.Log, f.First)
@@ -234,7 +234,7 @@ func newSegmentLine(h *recovery.Head, status logdir.Status) segmentLine {
 		l.Last = &status.Last
 	}
 	if status.Why != nil {
-		l.Error = words.Plain(status.Why)
+		l.Error = status.Why.Error()
 	}
 	return l
 }

@@ -2,7 +2,7 @@
 // saves what can be read, and repairs what can be repaired. "walctl help" lists the commands.
 //
 // This package has the flags, the help and the output. The packages in its directory internal do the work:
-// logdir, content and keyring read a log for the others, and verify, repair, transfer, edit, archiving, census,
+// logdir, content and keyring read a log for the others, and stage replaces one. verify, repair, transfer, edit, archiving, census,
 // compare, logmap and probe each serve one command or a few. The rest support these.
 //
 // # Where things are
@@ -36,7 +36,8 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
-	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/stage"
+	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/journal"
@@ -59,8 +60,9 @@ var exitCodes = []struct {
 	code int
 	text string
 }{
-	{exitSound, "done; from verify: the log is sound"},
-	{exitError, "the command failed: bad usage, no log there, a file that cannot be read, a newer format, a missing key; " +
+	{exitSound, "done; from verify and repair: the log is sound"},
+	{exitError, "the command failed: bad usage, no log there, a file that cannot be read, a newer format, a missing key, " +
+		"another command that has not finished; " +
 		"from doctor: the disk breaks an assumption"},
 	{exitCorrupt, "durable records are damaged or missing"},
 	{exitTorn, "a crash interrupted a write; Open cuts it off, and no acknowledged record is lost"},
@@ -106,6 +108,7 @@ type tool struct {
 	stdin   *input
 	out     printer
 
+	words   []string      // of the command line
 	keyFile string        // -keys; "": none
 	keys    *keyring.Ring // set once the flags are parsed
 }
@@ -113,6 +116,10 @@ type tool struct {
 func (t *tool) dir(path string) logdir.Dir { return logdir.Dir{FS: t.fsys, Path: path} }
 
 func (t *tool) log(path string) content.Log { return content.Log{Dir: t.dir(path), Keys: t.keys} }
+
+func (t *tool) target(path string) stage.Target {
+	return stage.Target{Dir: t.dir(path), Command: t.words}
+}
 
 // command is a command of walctl. Its texts are those of the help and of the man page.
 type command struct {
@@ -183,6 +190,7 @@ type section struct {
 var errUsage = errors.New("usage")
 
 func (t *tool) run(args []string) int {
+	t.words = append([]string{"walctl"}, args...)
 	exit, err := t.dispatch(args)
 	if ferr := t.out.stdout.Flush(); err == nil {
 		err = ferr
@@ -196,8 +204,19 @@ func (t *tool) run(args []string) int {
 		fmt.Fprintln(t.out.stderr, "walctl: interrupted")
 		return exitInterrupted
 	}
-	fmt.Fprintf(t.out.stderr, "walctl: %s\n", words.Plain(err))
+	fmt.Fprintf(t.out.stderr, "walctl: %v\n", withRemedy(err))
 	return exitOf(err)
+}
+
+// withRemedy adds what the user of walctl can do about an error of the library.
+func withRemedy(err error) error {
+	switch {
+	case errors.Is(err, codec.ErrNoKeys):
+		return fmt.Errorf("%w: pass -keys FILE", err)
+	case errors.Is(err, codec.ErrPlain):
+		return fmt.Errorf("%w. Leave -keys out: only the log's program can turn encryption on", err)
+	}
+	return err
 }
 
 func exitOf(err error) int {

@@ -192,11 +192,9 @@ func (s *site) backUp(run func()) (saved []string) {
 	return saved
 }
 
-// putBack is the section Restore of backup.md, up to its sync.
+// putBack is the section Restore of backup.md.
 func (s *site) putBack(saved []string) {
-	s.mv(siteLog, "root/log.old")
-	s.cp("backup", siteLog)
-	s.walctl("verify " + siteLog)
+	s.walctl("restore -replace backup " + siteLog)
 	s.has = saved
 }
 
@@ -215,14 +213,14 @@ var recipes = []struct {
 }{
 	{"walctl backup", "", func(s *site) {
 		s.putBack(s.backUp(func() { s.walctl("backup root/log backup") }))
-		s.sync()
 	}},
 	{"Checkpoint", "", func(s *site) {
 		s.putBack(s.backUp(func() { must(s.running.checkpoint("backup")) }))
-		s.sync()
 	}},
-	{"a restore whose sync is forgotten", "", func(s *site) {
-		s.putBack(s.backUp(func() { must(s.running.checkpoint("backup")) }))
+	{"a backup that is put back by cp, without a sync", "", func(s *site) {
+		s.has = s.backUp(func() { must(s.running.checkpoint("backup")) })
+		s.mv(siteLog, "root/log.old")
+		s.cp("backup", siteLog)
 		s.start()
 	}},
 	{"rsync of a backup", "", func(s *site) {
@@ -255,13 +253,8 @@ var recipes = []struct {
 		s.work()
 		s.walctl("archive root/log STORE")
 		s.powerLoss()
-		s.walctl("backup root/log saved")
-		s.mv(siteLog, "root/log.old")
-		if s.kind == "journal" {
-			s.walctl("drop root/log")
-		}
 		s.walctl("restore -rehearse STORE scratch")
-		s.walctl("restore -time " + before + " STORE root/log")
+		s.walctl("restore -replace -time " + before + " STORE root/log")
 		s.has = saved
 		s.powerLoss()
 		s.start()
@@ -390,9 +383,7 @@ func TestRecipesForAnEngineSurviveAPowerLoss(t *testing.T) {
 			s.work()
 			require.NoError(s.t, a.Close(s.t.Context()))
 			s.stop()
-			s.mv(siteLog, "root/log.old")
-			s.mv("engine/snapshot", "engine/snapshot.old")
-			s.walctl("restore -snapshot engine/snapshot STORE root/log")
+			s.walctl("restore -replace -snapshot engine/snapshot STORE root/log")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -1,19 +1,23 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
-	"strings"
+	"maps"
+	"slices"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/repair"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 var repairCommand = command{
 	name: "repair", args: "DIR", min: 1, max: 1,
-	short: "repair what can be repaired without any loss",
+	short: "repair a log, and list what you can do if damage stays",
 	long: `
 Repairs the damage to the log in DIR that can be repaired without any loss:
 
@@ -23,107 +27,128 @@ Repairs the damage to the log in DIR that can be repaired without any loss:
   - a lost FRONT, if the segments say all that it had
   - a bad sector that hides nothing which the program needs: a new file replaces its file
 
-repair changes nothing else, and no program may have the log open. It first saves
-the bytes that it writes over in a file .repaired-TIME in DIR, which the log ignores.
+No program may have the log open. repair then verifies the log. Its last line and its exit
+code are the verdict: see "walctl help verify".
+
+If damage stays, repair lists your choices, the safest first. Each says what it keeps, what
+it loses and what its danger is, and has one command. repair gives up records only if
+-accept-loss names exactly the range of such a command. It refuses a step whose result the
+owner of the log would refuse.
 
 With -from, repair also takes damaged or unreadable groups, the end of a file that was cut
 short, and missing segments from COPY. That is a backup, a restored archive or any other
 copy of the log. The log gets only its own bytes back, and no record that a truncation has
 dropped. So -from is safe for a raft node. It needs no key, and never changes COPY. If COPY
-does not help, repair says why. You can then run it again with another copy.
-If repair is interrupted, run it again too. -from has these limits:
+does not help, repair says why. You can then try another copy. -from has these limits:
 
   - If FRONT is lost, or nothing is left of the newest segment, COPY cannot help.
-    Use "walctl recover", or restore the whole backup.
   - If the log was restored, use a copy that was made after the restore.
   - After a crash, nothing says where the newest segment ended. If that file is cut
     short, COPY gives records back. But the log stays damaged until you accept the
     loss of any later records.
   - A backup lacks the mark that ends its newest segment. If the log has gone on and
-    then loses that mark, all records come back. But only "walctl recover" and
-    "walctl import" make a whole log of them.
+    then loses that mark, all records come back. But only -rebuild makes a whole log
+    of them.
 
-If durable records stay lost, repair prints what you can still do. It prints no command
-that loses more than a start of the program would, or whose result the program refuses.
+repair keeps all that it changes in DIR, under names that the log ignores:
 
-If a bad sector hides records or the newest meta, repair leaves its file as it is, since
-the disk may return the bytes later. It lists what the sector hides, and prints the command
-that gives that up. For a log that can have gaps, this is -accept-loss RANGES alone. It
-puts zeros in the place of the sector, and all other records keep their LSNs. RANGES is
-"none" if the sector hides no record. Pass -from again if COPY has a part of the bytes. If
-the end of the log or its newest meta may be lost, the log is marked as restored.
+  .repaired-TIME    the bytes that it has written over
+  .replaced-N       the files that a choice has replaced. Delete it once the program runs
+  .unreadable-NAME  a file with a bad sector. It keeps other files off that sector
 
-A new file needs as much space as the old one, and gets its mode. The old file stays in DIR
-as .unreadable-NAME, which the log ignores. That keeps other files off the bad sector.
+-rebuild, -keep-later and -renumber need space for a copy of the log. The other steps need
+space for a few segments.
 
-A point-in-time recovery ends the log before the first damage. It needs -accept-loss
-with exactly the range that repair has printed, and one of these:
-
-  -reuse-lsns     new records get the LSNs of the lost ones. Use it if no snapshot,
-                  replica or consumer refers to the lost records
-  -drop-all       the log is empty, and goes on after the last lost LSN. That deletes
-                  the records before the damage too. Use it if a snapshot has them all
-
-Run "walctl recover" before that. It saves the records after the damage too.
-
-The log is then marked as restored. A raft node may have lost its vote, so it refuses
-that log until you run "walctl accept".
-
-repair refuses such a recovery if the owner of the log would refuse the result, as a state
-machine does after damage to its snapshot. For a machine in a set of streams, also pass
--stream. repair refuses it for a queue and for a collector's storage, which
-lose only their damaged items without it.
-
-repair refuses it for a whole set too, because that would undo the later
-truncations of all streams. "walctl recover" and "walctl import" keep all that can be
-read. If a set has no copy of a change, Open refuses it. -accept-lost-changes then lets
-it open again. After that, any stream may lack records or have truncated ones again, and
-the set is marked as restored. repair prints what each stream has, and exits with 0. The
-flag changes nothing while "walctl recover" would save more.
-
-The exit code is 0 if the log is whole now, or as a crash leaves it. It is 0 too if
-repair has replaced all files with bad sectors, and the log opens again. It is 1 if a
-bad sector is left in a segment, and 2 if damage is.`,
+If repair is stopped, or the disk is full, run the same command again. Until then the log
+is as before, or Open refuses it and names the command.`,
 	examples: []example{
 		{"walctl repair -n /var/lib/db/wal", "shows what it would do"},
 		{"walctl repair -from /backup/db-wal /var/lib/db/wal", "takes what is damaged from a backup"},
 		{"walctl repair -accept-loss 4711-4790 -reuse-lsns /var/lib/db/wal", "gives up these records"},
 	},
 	keys:   keysForStreams,
-	prints: []any{repairLine{}, leftLine{}, repairedLine{}},
+	prints: []any{repairLine{}, leftLine{}, savedLine{}, damageLine{}, degradedLine{}, costLine{}, noteLine{}, choiceLine{}, verdictLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
-		var o repair.Options
+		o := repair.Options{Command: t.words, Progress: t.out.progress}
 		flags.BoolVar(&o.DryRun, "n", false, "change nothing; print what repair would do")
 		flags.StringVar(&o.From, "from", "", "take damaged groups and missing segments from the copy of the log in the "+
 			"directory `COPY`")
 		flags.Int64Var(&o.Search, "search", 64<<10, "look for a flipped bit in records of up to `BYTES`; "+
 			"512 KiB and more take a minute each")
-		flags.StringVar(&o.AcceptLoss, "accept-loss", "", "give up the records `FIRST-LAST`; \"FIRST-\" means all from FIRST on. "+
-			"For bad sectors, commas join several ranges")
-		flags.BoolVar(&o.ReuseLSNs, "reuse-lsns", false, "with -accept-loss: give the lost LSNs to new records")
-		flags.BoolVar(&o.DropAll, "drop-all", false, "with -accept-loss: drop all records, and go on after the last lost LSN")
-		flags.BoolVar(&o.AcceptLostChanges, "accept-lost-changes",
-			false, "in a set of streams: go on without the changes of which no copy can be read")
-		streamFlag(flags, &o.Stream, "with -accept-loss, give up records of the state machine with this `NAME`")
-		return func(args []string) (int, error) { return runRepair(t.ctx, t.out, t.log(args[0]), o) }
+		consent := consentFlags(flags)
+		return func(args []string) (_ int, err error) {
+			o.Consent, err = consent()
+			if err != nil {
+				return exitError, fmt.Errorf("repair: %w", err)
+			}
+			if o.DryRun && o.Consent.Step != "" {
+				return exitError, errors.New("repair: -n and a step that gives something up exclude each other")
+			}
+			return runRepair(t.ctx, t.out, t.log(args[0]), o)
+		}
 	},
+}
+
+// consentFlags declares the flags that give something up. After parsing, the result returns what they ask for.
+func consentFlags(flags *flag.FlagSet) func() (verify.Consent, error) {
+	var c verify.Consent
+	flags.StringVar(&c.Loss, "accept-loss", "", "give up the records `FIRST-LAST`, from FIRST on with \"FIRST-\", or \"none\"; "+
+		"commas join ranges. Alone: put zeros in the place of bad sectors")
+	streamFlag(flags, &c.Stream, "with -reuse-lsns, give up records of the state machine with this `NAME`")
+	given := map[verify.Step]*bool{}
+	for step, usage := range map[verify.Step]string{
+		verify.ReuseLSNs:   "with -accept-loss: end the log before the damage; new records get the lost LSNs",
+		verify.DropAll:     "with -accept-loss: drop all records, and go on after the last lost LSN",
+		verify.Rebuild:     "with -accept-loss: make a new log of all records that can be read, with their LSNs",
+		verify.KeepLater:   "with -accept-loss: make a new log of the records after the damage, with their LSNs",
+		verify.Renumber:    "with -accept-loss: make a new log without the gaps; later records get lower LSNs",
+		verify.LostChanges: "in a set of streams: go on without the changes of which no copy can be read",
+	} {
+		given[step] = flags.Bool(string(step), false, usage)
+	}
+	return func() (_ verify.Consent, err error) {
+		for _, step := range slices.Sorted(maps.Keys(given)) {
+			if *given[step] && c.Step != "" {
+				return c, fmt.Errorf("-%s and -%s exclude each other", c.Step, step)
+			}
+			if *given[step] {
+				c.Step = step
+			}
+		}
+		c.Stream = content.StreamName(c.Stream)
+		switch {
+		case c.Stream != "" && c.Step != verify.ReuseLSNs:
+			return c, errors.New("-stream is for a state machine in a set of streams, and needs -accept-loss with -reuse-lsns")
+		case c.Step == verify.LostChanges && c.Loss != "":
+			return c, errors.New("-accept-loss and -accept-lost-changes exclude each other")
+		case c.Step == verify.LostChanges, c == verify.Consent{}:
+			return c, nil
+		case c.Loss == "":
+			return c, fmt.Errorf("-%s needs -accept-loss", c.Step)
+		}
+		c.Step = cmp.Or(c.Step, verify.Gaps)
+		c.Loss, err = verify.ParseLoss(c.Loss)
+		if err != nil {
+			return c, fmt.Errorf("-accept-loss: %w", err)
+		}
+		return c, nil
+	}
 }
 
 func runRepair(ctx context.Context, out printer, log content.Log, o repair.Options) (int, error) {
 	o.OnChange = func(c repair.Change) error { return out.put(repairLine(c)) }
 	o.OnLeft = func(l repair.Left) error { return out.put(leftLine(l)) }
+	o.OnKept = func(k repair.Kept) error { return out.put(savedLine(k)) }
 	result, err := repair.Run(ctx, log, o)
 	if err != nil {
 		return exitError, againWithSpace(err)
 	}
-	exit := exitCorrupt
-	switch {
-	case result.ReadErr:
-		exit = exitError
-	case result.Whole, result.Accepted:
-		exit = exitSound
+	if err := printFindings(out, result.Result, result.Choices); err != nil {
+		return exitError, err
 	}
-	return exit, out.put(repairedLine(result))
+	line := newVerdictLine(log.Path, result.Result)
+	line.isLast = true
+	return verdictExits[line.Verdict], out.put(line)
 }
 
 // againWithSpace adds the remedy to the error of a command that can be repeated.
@@ -147,12 +172,17 @@ func (l leftLine) String() string {
 	return fmt.Sprintf("not repaired: %s at %d: %s\n", l.Path, l.Offset, l.Why)
 }
 
-type repairedLine repair.Result
+type savedLine repair.Kept
 
-func (l repairedLine) String() string {
-	lines := append([]string{l.Summary}, l.Advice...)
-	if l.Saved != "" {
-		lines = append(lines, "the bytes that were written over are in "+l.Saved)
+func (l savedLine) String() (s string) {
+	if l == (savedLine{}) {
+		return "an earlier run has taken this choice\n"
 	}
-	return strings.Join(lines, "\n") + "\n"
+	if l.Saved != "" {
+		return "the bytes that were written over are in " + l.Saved + "\n"
+	}
+	if l.Taken != nil {
+		s = "done: " + l.Taken.Does + "\n" + costOf(*l.Taken)
+	}
+	return s + oldFiles{l.Aside}.String()
 }

@@ -53,12 +53,12 @@ func TestGivingUpABadSectorOnAFullDiskCanBeRepeated(t *testing.T) {
 			fsys := s.on(disk)
 			r := walctl(fsys, "", "repair", "-search", "0", "-accept-loss", "46-50", dir)
 			disk.SetLimit(1 << 30)
-			if r.exit != exitSound {
+			if r.exit == exitError {
 				require.Contains(t, r.errors, "run this command again")
-				answers(t, fsys, "repair -search 0 -accept-loss 46-50 log", exitSound, "")
+				answers(t, fsys, "repair -search 0 -accept-loss 46-50 log", exitCorrupt, "the program starts, but cannot read records 46 to 50\n")
 			}
 			require.Equal(t, []wal.LSN{46, 47, 48, 49, 50}, lacking(t, fsys, r.errors))
-			if r.exit == exitSound {
+			if r.exit != exitError {
 				return
 			}
 		}

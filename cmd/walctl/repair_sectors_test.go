@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -190,18 +191,14 @@ func TestRepairGivesUpOnlyTheRecordsInABadSectorAndOnlyWhenTold(t *testing.T) {
 
 		r := walctl(fsys, "", "repair", "-search", "0", dir)
 		where += r.out + r.errors
-		if r.exit == exitSound {
+		endsAsVerify(t, fsys, dir, r)
+		if r.exit != exitError {
 			require.Empty(t, hidden, where)
 		} else {
-			require.Equal(t, exitError, r.exit, where)
 			require.Equal(t, old, read(t, mem, s.name), where)
 			require.NoError(t, startNode(mem.Clone(), dir), where)
 			require.True(t, hidden != nil || strings.Contains(r.out, "may hide the end"), where)
-			command := printedLoss.FindStringSubmatch(r.out)
-			require.NotNil(t, command, where)
-			r = walctl(fsys, "", append(strings.Fields(command[1]), "-search", "0")...)
-			where += r.out + r.errors
-			require.Equal(t, exitSound, r.exit, where)
+			where += choose(t, fsys, dir, verify.Gaps)
 		}
 		require.Equal(t, old, read(t, mem, filepath.Join(dir, ".unreadable-"+filepath.Base(s.name))), where)
 		if plan := must(recovery.Examine(recovery.Config{FS: fsys, Dir: dir})); plan.Report.Last < longLast {
@@ -229,8 +226,6 @@ func replay(t *testing.T, fsys vfs.FS, where string) (last wal.LSN, err error) {
 	return last, nil
 }
 
-var endingLoss = regexp.MustCompile(`-accept-loss (\S+) (?:and )?-reuse-lsns`)
-
 func TestAdviceForABadSectorStartsAProgramThatReplays(t *testing.T) {
 	stopped := 0
 	eachSector(t, func(*memfs.Mem) {}, func(mem *memfs.Mem, s sector, where string) {
@@ -244,11 +239,8 @@ func TestAdviceForABadSectorStartsAProgramThatReplays(t *testing.T) {
 			return
 		}
 		stopped++
-		require.Contains(t, warnings, "replays the log may then fail at the gap", where)
-		advice := walctl(fsys, "", "repair", dir).out
-		loss := endingLoss.FindStringSubmatch(advice)
-		require.NotNil(t, loss, where+advice)
-		answers(t, fsys, "repair -accept-loss "+loss[1]+" -reuse-lsns log", exitSound, "")
+		require.Contains(t, warnings, "A replay may fail at the gap", where)
+		choose(t, fsys, dir, verify.ReuseLSNs)
 		last, err := replay(t, fsys, where)
 		require.NoError(t, err, where)
 		require.Contains(t, []wal.LSN{before, min(before, 50)}, last, where) // 51 begins the batch
@@ -280,10 +272,10 @@ func TestRepairFillsABadSectorFromABackup(t *testing.T) {
 		where += r.out + r.errors
 		if command := printedLoss.FindStringSubmatch(r.out); command != nil { // the log may have had more than the backup
 			require.Contains(t, where, "killed")
-			require.Contains(t, r.out, "missing: the records from LSN 61 on", where)
+			require.Contains(t, r.out, "Loses:   all records from LSN 61 on", where)
 			r = walctl(fsys, "", strings.Fields(command[1])...)
 		}
-		require.Equal(t, exitSound, r.exit, where+r.errors)
+		require.NotEqual(t, exitError, r.exit, where+r.errors)
 		require.Empty(t, lacking(t, fsys, where), where)
 	})
 }
@@ -323,7 +315,7 @@ func TestRepairOfABadSectorWantsItsExactRecords(t *testing.T) {
 		before := filesOf(t, mem, dir)
 		fsys := sectorWith(t, mem, "<20>").on(mem)
 		answers(t, fsys, "repair -n log", exitError, "walctl repair -accept-loss 19-23 log")
-		answers(t, fsys, "repair -accept-loss 19-24 log", exitError, "the bad sectors hide 19-23")
+		answers(t, fsys, "repair -accept-loss 19-24 log", exitError, "it would give up 19-23")
 		answers(t, fsys, "repair -accept-loss 19-23 -reuse-lsns log", exitError, "would give up 19-60")
 		answers(t, sector{"log/FRONT", 0, page}.on(mem), "repair -n log", exitError, "would repair: log/FRONT at 0")
 		answers(t, sector{path(2), 0, page}.on(mem), "repair -n log", exitError, "would repair: log/0000000000000002.seg at 0")
@@ -350,21 +342,20 @@ func TestCrashDuringTheRepairOfABadSectorHidesNoLoss(t *testing.T) {
 		hidden := hiddenBy(t, sound, end)
 		old := read(t, sound, end.name)
 		command := printedLoss.FindStringSubmatch(walctl(end.on(sound.Clone()), "", "repair", "-search", "0", dir).out)[1]
-		giveUp := func(fsys vfs.FS) { answers(t, fsys, command+" -search 0", exitSound, "") }
+		giveUp := func(fsys vfs.FS) { answers(t, fsys, command+" -search 0", exitCorrupt, "the program starts") }
 		for call, state := range statesOf(memfs.NewCrashFrom(sound, page), func(fsys vfs.FS) { giveUp(end.on(fsys)) }) {
 			state.Each(scale.Pick(t, 2, 4, 20, 100), uint64(call), func(picks []int) bool {
 				where := fmt.Sprintf("call %d:\n%s", call, state.Describe(picks))
 				image := state.Image(picks)
 				var fsys vfs.FS = image
-				if bytes.Equal(old, read(t, image, end.name)) {
-					fsys = end.on(image)
-				} else {
-					require.Equal(t, old, read(t, image, filepath.Join(dir, ".unreadable-"+filepath.Base(end.name))), where)
+				for _, name := range []string{end.name, filepath.Join(dir, ".replaced-1", filepath.Base(end.name))} {
+					if vfs.HasFile(image, name) && bytes.Equal(old, read(t, image, name)) {
+						fsys = sector{name, end.off, end.size}.on(image)
+					}
 				}
+				require.NotEqual(t, vfs.FS(image), fsys, "the old file is gone: "+where)
 				require.Error(t, startNode(fsys, dir), where)
-				if vfs.HasFile(image, "log/.giving-up") || fsys != image {
-					giveUp(fsys)
-				}
+				giveUp(fsys)
 				require.ErrorIs(t, startNode(fsys, dir), wal.ErrRestored, where)
 				require.Equal(t, hidden, lacking(t, fsys, where), where)
 				return true
@@ -441,11 +432,11 @@ func TestRepairNamesTheStreamsInABadSector(t *testing.T) {
 		require.NoError(t, set.Close())
 
 		dead := sector{path(1), 2 * page, page}.on(mem.Clone())
-		answers(t, dead, "repair log", exitSound, "replace the file")
+		answers(t, dead, "repair log", exitCorrupt, "all records that the streams still have can be read; the program starts\n")
 		require.Contains(t, streamsIn(t, dead, dir), "hidden")
 
 		fsys := sectorWith(t, mem, "hidden").on(mem)
-		require.Contains(t, obey(t, fsys, dir), `lost in stream "b": record 1`)
+		require.Contains(t, obey(t, fsys, dir), `Loses:   record 1 in stream "b"`)
 		require.Equal(t, "a() 2: last; b() 1: ?; ", streamsIn(t, fsys, dir))
 	})
 }
@@ -472,7 +463,7 @@ func TestRepairOfASectorBetweenRecordsWantsConsent(t *testing.T) {
 		appendAll(t, l, "two")
 		require.NoError(t, l.Close())
 		fsys := sector{path(1), 2 * page, page}.on(mem)
-		require.Contains(t, obey(t, fsys, dir), "A reader then ends at the gap")
+		require.Contains(t, obey(t, fsys, dir), "A replay may fail at the gap")
 		require.NoError(t, startNode(fsys, dir))
 		answers(t, fsys, "cat log 2", exitSound, "two")
 	})
@@ -483,7 +474,7 @@ func TestRaftNodeThatStartsBesideABadSectorKeepsItsLaterEntries(t *testing.T) {
 		mem, _ := longLog(t, metaOf["hashiraft"])
 		for _, record := range []string{"<20>", "<48>"} {
 			fsys := sectorWith(t, mem, record).on(mem.Clone())
-			require.Contains(t, obey(t, fsys, dir), "Open succeeds")
+			choose(t, fsys, dir, verify.Gaps)
 			require.NoError(t, startNode(fsys, dir))
 			answers(t, fsys, "cat log 60", exitSound, "<60>")
 		}
@@ -494,7 +485,7 @@ func TestRepairRebuildsTheHeaderOfTheOnlySegment(t *testing.T) {
 	mem := crashed(t, "one", "two")
 	fsys := sector{path(1), 0, page}.on(mem)
 	answers(t, fsys, "recover log -", exitSound, "two")
-	answers(t, fsys, "repair log", exitSound, "the log is whole")
+	answers(t, fsys, "repair log", exitSound, "sound: nothing is damaged")
 	answers(t, fsys, "verify log", exitSound, "records 1 to 2")
 }
 
@@ -508,8 +499,8 @@ func TestRepairOfABadSectorOnAFullDiskSaysWhatItNeeds(t *testing.T) {
 		fsys := s.on(disk)
 		answers(t, fsys, "repair -accept-loss 19-23 log", exitError, "needs 20112 bytes")
 		require.Equal(t, names, must(disk.List(dir)))
-		disk.SetLimit(disk.Used() + 20112 + page)
-		answers(t, fsys, "repair -accept-loss 19-23 log", exitSound, "")
+		disk.SetLimit(disk.Used() + 20112 + 3*page)
+		answers(t, fsys, "repair -accept-loss 19-23 log", exitCorrupt, "done: ")
 	})
 }
 
@@ -523,7 +514,7 @@ func TestReplacedFileKeepsItsModeAndLeavesItsOtherNamesAlone(t *testing.T) {
 		require.NoError(t, os.Chmod(name, 0o640))
 		mode := must(os.Stat(name)).Mode() // Windows has fewer
 		require.NoError(t, os.Link(name, "link"))
-		answers(t, sector{name, 0, page}.on(vfs.OS()), "repair log", exitSound, "the log is whole")
+		answers(t, sector{name, 0, page}.on(vfs.OS()), "repair log", exitSound, "sound: nothing is damaged")
 		now := must(os.Stat(name))
 		require.Equal(t, mode, now.Mode())
 		require.False(t, os.SameFile(now, must(os.Stat("link"))))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
@@ -48,16 +49,13 @@ func withoutStarts(t *testing.T, mem *memfs.Mem, pages int64, ids ...uint64) (fs
 	return fsys, hidden
 }
 
-// repairAll runs repair, and the command that it prints. It returns their output.
+// repairAll runs repair. If a bad sector is left, it gives that up. It returns what repair has said.
 func repairAll(t *testing.T, fsys vfs.FS) string {
 	r := walctl(fsys, "", "repair", "-search", "0", dir)
-	out := r.out + r.errors
-	if command := printedLoss.FindStringSubmatch(r.out); command != nil {
-		r = walctl(fsys, "", append(strings.Fields(command[1]), "-search", "0")...)
-		out += r.out + r.errors
+	if r.exit == exitError {
+		return r.out + choose(t, fsys, dir, verify.Gaps)
 	}
-	require.Equal(t, exitSound, r.exit, out)
-	return out
+	return r.out
 }
 
 // keepsAllBut checks that recover and repair lose only the hidden records of longLog.
@@ -128,7 +126,7 @@ func TestRepairSaysThatASegmentWithoutASaltIsLost(t *testing.T) {
 		for name, fsys := range map[string]vfs.FS{path(1): first, path(3): seal.on(last)} {
 			out := repairAll(t, fsys)
 			require.Contains(t, out, "Nothing in "+filepath.ToSlash(name)+" verifies")
-			require.NotRegexp(t, "is whole|only what the disk|no LSN is missing", out)
+			require.NotRegexp(t, "is whole|Loses: +no record", out)
 		}
 	})
 }

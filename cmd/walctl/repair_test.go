@@ -1,12 +1,14 @@
 package main
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
@@ -68,24 +70,25 @@ func TestRepairLosesNothing(t *testing.T) {
 
 			r := walctl(fsys, "", "repair", dir)
 			require.Equal(t, 0, r.exit, "%s%s", r.out, r.errors)
-			require.Contains(t, r.out, "the log is whole\n")
+			require.Contains(t, r.out, "sound: nothing is damaged\n")
 			require.Equal(t, result{0, walctl(fsys, "", "verify", dir).out, ""}, walctl(fsys, "", "verify", dir))
 			require.Equal(t, want, contents(t, fsys, dir))
 
 			repaired := fsys.Hash()
-			require.Equal(t, result{0, "the log is whole\n", ""}, walctl(fsys, "", "repair", dir))
+			endsAsVerify(t, fsys, dir, walctl(fsys, "", "repair", dir))
 			require.Equal(t, repaired, fsys.Hash(), "a second repair changes nothing")
 		})
 	}
 }
+
+var savedBytesIn = regexp.MustCompile(`written over are in (.*)`)
 
 func TestRepairSavesWhatItWritesOver(t *testing.T) {
 	fsys := threeSegments(t)
 	b := read(t, fsys, path(1))
 	zero(t, fsys, path(1), 0, 2048)
 	r := walctl(fsys, "", "repair", dir)
-	_, name, found := strings.Cut(strings.TrimSpace(r.out), "written over are in ")
-	require.True(t, found, r.out)
+	name := savedBytesIn.FindStringSubmatch(r.out)[1]
 	require.Contains(t, string(read(t, fsys, name)), `{"file":"0000000000000001.seg","offset":0,"old":"AAAA`)
 	require.Equal(t, b, read(t, fsys, path(1)))
 }
@@ -100,31 +103,34 @@ func TestLossMustBeAccepted(t *testing.T) {
 	before := fsys.Hash()
 	r := walctl(fsys, "", "repair", dir)
 	require.Equal(t, 2, r.exit)
-	require.Contains(t, r.out, "\nBefore the first damage, the log has records 1 to 2\n")
-	require.Contains(t, r.out, "repeat this command with -accept-loss 3-6 and -reuse-lsns")
-	require.NotContains(t, r.out, "walctl repair -accept-loss", "a start would keep records 5 and 6")
+	require.Contains(t, r.out, "Keeps:   records 1 to 2\n   Loses:   records 3 to 6 (3 of them not damaged)\n")
 	for flags, says := range map[string]string{
-		"-accept-loss 3-6":              "needs either -reuse-lsns or -drop-all",
-		"-accept-loss 3-5 -reuse-lsns":  "no record was given up: -accept-loss is 3-5, but the recovery would give up 3-6",
-		"-accept-loss 3- -drop-all":     "would give up 3-6",
-		"-accept-loss three -drop-all":  "no range of LSNs",
-		"-reuse-lsns":                   "need -accept-loss",
-		"-n -accept-loss 3-6 -drop-all": "exclude each other",
+		"-accept-loss 3-6":                       "-accept-loss alone is for bad sectors",
+		"-accept-loss 3-5 -reuse-lsns":           "no record was given up with -accept-loss 3-5 -reuse-lsns: it would give up 3-6",
+		"-accept-loss 3- -drop-all":              "would give up 3-6",
+		"-accept-loss 3-6 -renumber":             "would give up 3-3",
+		"-accept-loss 3-3 -rebuild":              "a plain log cannot have a gap",
+		"-accept-loss three -drop-all":           "no range of LSNs",
+		"-accept-loss 6-3 -drop-all":             "ends before it begins",
+		"-reuse-lsns":                            "needs -accept-loss",
+		"-accept-loss 3-6 -drop-all -reuse-lsns": "exclude each other",
+		"-n -accept-loss 3-6 -drop-all":          "exclude each other",
 	} {
 		r := walctl(fsys, "", append(strings.Fields("repair "+flags), dir)...)
 		require.Equal(t, 1, r.exit)
 		require.Contains(t, r.errors, says)
 		require.Equal(t, before, fsys.Hash())
 	}
-	for flag, want := range map[string]string{"-reuse-lsns": "records 1 to 2", "-drop-all": "no records, the next one gets LSN 7"} {
+	for flag, want := range map[string]string{"-reuse-lsns": "records 1 to 2", "-drop-all": "the next one gets LSN 7"} {
 		fsys := damage(t)
 		r := walctl(fsys, "", "repair", "-accept-loss", "3-6", flag, dir)
 		require.Equal(t, 0, r.exit, r.errors)
-		require.Contains(t, r.out, "the log has "+want)
+		require.Contains(t, r.out, want)
 		require.Contains(t, contents(t, fsys, dir), want)
-		require.Contains(t, walctl(fsys, "", "verify", dir).out, "set these files aside, and the log does not read them: 0000000000000003.seg.quarantined")
+		require.Contains(t, r.out, "Delete them once you no longer need those: .replaced-1\n")
+		require.Contains(t, string(read(t, fsys, "log/.replaced-1/"+segment.Name(3))), "six")
 	}
-	require.Contains(t, walctl(threeSegments(t), "", "repair", "-accept-loss", "3-6", "-reuse-lsns", dir).errors, "nothing to give up")
+	require.Contains(t, walctl(threeSegments(t), "", "repair", "-accept-loss", "3-6", "-reuse-lsns", dir).errors, "has lost nothing")
 }
 
 func TestRepairOfALogInUseIsRefused(t *testing.T) {
@@ -157,15 +163,10 @@ func TestDamageThatCostsNoRecordIsNotCalledALoss(t *testing.T) {
 		zero(t, fsys, path(2), 4096, 4096+64)
 		r := walctl(fsys, "", "verify", dir)
 		require.Equal(t, exitCorrupt, r.exit)
-		require.Contains(t, r.out, "every record can be read\n")
-		r = walctl(fsys, "", "repair", dir)
-		require.Equal(t, exitCorrupt, r.exit)
-		require.Contains(t, r.out, "although every record can be read\n")
-		for _, step := range []string{"walctl recover log OUT", "walctl import OUT NEW"} {
-			require.Contains(t, r.out, step)
-			require.NotEqual(t, exitError, walctl(fsys, "", strings.Fields(step)[1:]...).exit)
-		}
-		require.Equal(t, "records 1 to 6: one two three four five six meta ", contents(t, fsys, "NEW"))
+		require.NotContains(t, r.out, "missing: record")
+		require.Equal(t, "from rebuild", stepsOf(choices(t, fsys, dir)))
+		require.Contains(t, choose(t, fsys, dir, verify.Rebuild), "Loses:   no record\n")
+		require.Equal(t, sixRecords, contents(t, fsys, dir))
 	})
 }
 
@@ -173,7 +174,7 @@ func TestDamageThatCostsNoRecordIsNotCalledALoss(t *testing.T) {
 func TestRepairBringsBackTheEndOfAnAmbiguousLog(t *testing.T) {
 	fsys := crashed(t, "one", "two", "three")
 	flip(t, fsys, path(1), "three")
-	require.Contains(t, walctl(fsys, "", "verify", dir).out, "this may bring damaged records back: walctl repair log\n")
+	require.Contains(t, walctl(fsys, "", "verify", dir).out, "Run:     walctl repair log\n")
 	require.Zero(t, walctl(fsys, "", "repair", dir).exit)
 	require.Contains(t, walctl(fsys, "", "verify", dir).out, "records 1 to 3")
 }

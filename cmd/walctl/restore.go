@@ -5,23 +5,34 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/archiving"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/stage"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/transfer"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/segment"
 )
 
 var restoreCommand = command{
 	name: "restore", args: "STORE [DIR]", min: 1, max: 2,
-	short: "make a log from an archive, as it was at an LSN or a time",
+	short: "make a log from a backup, or from an archive at an LSN or a time",
 	long: `
-Makes DIR the log as it was at the newest point of the archive in STORE, or at an earlier
-one. DIR must be missing or empty. The log is whole, verified and durable, or restore
-fails and DIR has no log. restore changes nothing in the archive. If it is interrupted,
-Open refuses DIR until you have run it again.
+Makes DIR a copy of the backup in STORE, or the log as it was at a point of the archive
+there. The log is whole, verified and durable, or restore fails and DIR is as before.
+restore changes nothing in STORE. If it is stopped, Open refuses DIR until you have run it
+again.
+
+DIR must be missing or empty, unless you pass -replace. The files of the old log then go
+to DIR/.replaced-N, and a FILE of -snapshot to FILE.replaced-N. Delete them once you no
+longer need them. Until then the disk needs room for both logs. No program may have the
+log open.
+
+The other flags are for an archive. Without any, restore takes the newest point.
 
 -time and -piece choose a point: see "walctl history". -lsn then ends the log with that
 record, which must be the last of its batch. To reach records that a truncation at the
@@ -48,13 +59,15 @@ have all its live records. -accept-loss restores what is there all the same.
 If the program also needs a store or Pebble's tables, it fails without -first or -log-only.
 Without DIR it uses the temporary directory, which needs room for the log.
 
-If you are root, give the log to the user of the program: chown -R USER: DIR.
+If you are root, the new files belong to the owner of DIR. So first create a missing DIR
+for the user of the program.
 A raft node refuses a restored log: see "walctl help accept".`,
 	examples: []example{
+		{"walctl restore -replace /backup/db-wal /var/lib/db/wal", "puts a backup in the place of the log"},
 		{"walctl restore -rehearse s3://backups/db", "checks that the newest point can be restored"},
 		{"walctl restore -time 2026-01-31T11:59:00Z /backup/db /var/lib/db/wal", "restores the log as it was before noon"},
 	},
-	prints: []any{restoredLine{}},
+	prints: []any{restoredLine{}, putBackLine{}},
 	keys:   "decrypt the snapshot, and check the log, with the keys in `FILE`",
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		o := archiving.RestoreOptions{Progress: t.out.progress, Warn: t.out.warn}
@@ -79,6 +92,7 @@ A raft node refuses a restored log: see "walctl help accept".`,
 		flags.BoolVar(&o.LogOnly, "log-only", false, "leave out the program's snapshot")
 		flags.BoolVar(&o.Archive.AcceptLoss, "accept-loss", false, "go on although keys or live records are missing")
 		flags.BoolVar(&o.Rehearse, "rehearse", false, "remove the log again")
+		replace := flags.Bool("replace", false, "DIR may have a log: put the restored one in its place")
 		return func(args []string) (_ int, err error) {
 			flags.Visit(func(f *flag.Flag) {
 				if f.Value.String() == "0" && f.Name != "snapshot" && f.Name != "keys" { // it would mean the newest point
@@ -93,9 +107,65 @@ A raft node refuses a restored log: see "walctl help accept".`,
 			if !o.InTemp {
 				dir = args[1]
 			}
-			return exitSound, runRestore(t.ctx, t.out, args[0], t.log(dir), o)
+			o.Target = t.target(dir)
+			o.Target.Replace = *replace
+			if backup := t.log(args[0]); backup.Has(segment.FrontName) && !o.InTemp {
+				err = runPutBack(t.ctx, t.out, flags, backup, o.Target)
+			} else {
+				err = runRestore(t.ctx, t.out, args[0], t.log(dir), o)
+			}
+			if errors.Is(err, stage.ErrHasLog) {
+				err = fmt.Errorf("%w. To put the restored log in its place, pass -replace", err)
+			}
+			return exitSound, againWithSpace(err)
 		}
 	},
+}
+
+func runPutBack(ctx context.Context, out printer, flags *flag.FlagSet, backup content.Log, to stage.Target) (err error) {
+	flags.Visit(func(f *flag.Flag) {
+		if !slices.Contains([]string{"replace", "keys", "json"}, f.Name) {
+			err = fmt.Errorf("restore: -%s is for an archive, and %s has a backup", f.Name, backup.Path)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	done, aside, err := transfer.PutBack(ctx, backup, to, out.progress)
+	if err != nil {
+		return fmt.Errorf("restore from %s: %w", backup.Path, err)
+	}
+	restored := content.Log{Dir: to.Dir, Keys: backup.Keys}
+	if k := restored.Kind(ctx, nil); k.OnCopy == kind.Stops || k.HasStreams {
+		out.warn("restore: %s", k.Refusal(to.Path))
+	}
+	if outside, _ := restored.Outside(ctx); outside != nil && outside != kind.GroupSnapshots {
+		out.warn("restore: the program also needs %s, from the same backup", outside.What)
+	}
+	return out.put(putBackLine{Dir: to.Path, First: done.First, Last: done.Last, oldFiles: oldFiles{aside}})
+}
+
+type putBackLine struct {
+	_     struct{}    `doc:"what was restored from a backup"`
+	Dir   string      `json:"dir" doc:"directory of the log"`
+	First segment.LSN `json:"first" doc:"first LSN, or the next one if there is no record"`
+	Last  segment.LSN `json:"last" doc:"last LSN; first less one if there is no record"`
+	oldFiles
+}
+
+func (l putBackLine) String() string {
+	return fmt.Sprintf("restored in %s: %s\n%s", l.Dir, words.Span(l.First, l.Last), l.oldFiles)
+}
+
+type oldFiles struct {
+	Aside string `json:"aside,omitempty" doc:"with -replace: directory with the files of the old log"`
+}
+
+func (o oldFiles) String() string {
+	if o.Aside == "" {
+		return ""
+	}
+	return "the files that were replaced are in " + o.Aside + "\n"
 }
 
 func runRestore(ctx context.Context, out printer, where string, log content.Log, o archiving.RestoreOptions) error {
@@ -106,14 +176,16 @@ func runRestore(ctx context.Context, out printer, where string, log content.Log,
 		return errors.New("restore: -snapshot must be a path on this machine")
 	case o.Archive.Piece != 0 && !o.Archive.Time.IsZero():
 		return errors.New("restore: -time and -piece exclude each other")
+	case o.Rehearse && o.Target.Replace:
+		return errors.New("restore: -rehearse and -replace exclude each other")
 	case !o.Rehearse && o.InTemp:
 		return errors.New("restore: want a DIR, or -rehearse")
 	}
-	p, took, err := archiving.Restore(ctx, where, log, o)
+	done, err := archiving.Restore(ctx, where, log, o)
 	if err != nil {
 		return err
 	}
-	line := restoredLine{pointLine: pointLine(p), Took: took.Seconds()}
+	line := restoredLine{pointLine: pointLine(done.Point), Took: done.Took.Seconds(), oldFiles: oldFiles{done.Aside}}
 	if !o.Rehearse {
 		line.Dir = log.Path
 	}
@@ -148,6 +220,7 @@ type restoredLine struct {
 	Dir string   `json:"dir" doc:"directory of the log; empty after a rehearsal"`
 	pointLine
 	Took float64 `json:"seconds" doc:"how long it took"`
+	oldFiles
 }
 
 func (l restoredLine) String() string {
@@ -155,5 +228,5 @@ func (l restoredLine) String() string {
 	if l.Dir == "" {
 		what = "rehearsed"
 	}
-	return fmt.Sprintf("%s, in %.1f s: timeline %d, %s\n", what, l.Took, l.Timeline, l.pointLine)
+	return fmt.Sprintf("%s, in %.1f s: timeline %d, %s\n%s", what, l.Took, l.Timeline, l.pointLine, l.oldFiles)
 }

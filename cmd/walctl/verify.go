@@ -1,12 +1,10 @@
 package main
 
 import (
-	"context"
 	"flag"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/picture"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
-	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -30,9 +28,10 @@ The first line is the verdict. It decides the exit code:
                 segments have newer records, which the next Open sets aside
   corrupt    2  durable records are damaged or missing, or files are in disorder
   unknown    1  a file cannot be read
+  unfinished 1  a command that changes DIR runs, or was stopped. Run it again
 
-After a bad sector, verify goes on. It lists the records that the sector hides, says
-whether the log opens, and names the repair.
+After a bad sector, verify goes on. It lists the records that the sector hides, and says
+whether the log opens.
 
 If the log is that of an etcdraft node, verify checks its snapshot file too. If that
 is damaged or missing, the verdict is corrupt.
@@ -50,6 +49,7 @@ A queue and a collector's storage pass most damage. The verdict is still corrupt
 verify says if they open.
 
 After that, verify lists all damage in the order of the LSNs, and what Open would do.
+Last come the commands that lose nothing. "walctl repair" lists the others.
 
 An ambiguous log is common after a power loss, and most often nothing is lost. Run
 "walctl repair" before the next Open: it may bring back damaged records. If you know
@@ -60,7 +60,7 @@ corrupt.`,
 		{"walctl verify -json DIR | jq -r 'select(.verdict) | .verdict'", "prints the verdict for a script"},
 	},
 	keys:   keysForStreams,
-	prints: []any{verdictLine{}, damageLine{}, degradedLine{}, costLine{}, noteLine{}},
+	prints: []any{verdictLine{}, damageLine{}, degradedLine{}, costLine{}, noteLine{}, choiceLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		expect := flags.Uint64("expect", 0, "an `LSN` that was durable; a log that ends before it is corrupt")
 		return func(args []string) (int, error) {
@@ -72,22 +72,23 @@ corrupt.`,
 			if err := t.out.put(line); err != nil {
 				return exitError, err
 			}
-			return verdictExits[line.Verdict], printFindings(t.ctx, t.out, v)
+			return verdictExits[line.Verdict], printFindings(t.out, v, v.FirstChoices())
 		}
 	},
 }
 
 var verdictExits = map[verify.Verdict]int{
-	verify.Sound:     exitSound,
-	verify.Degraded:  exitDegraded,
-	verify.Torn:      exitTorn,
-	verify.Ambiguous: exitAmbiguous,
-	verify.Corrupt:   exitCorrupt,
-	verify.Unknown:   exitError,
+	verify.Sound:      exitSound,
+	verify.Degraded:   exitDegraded,
+	verify.Torn:       exitTorn,
+	verify.Ambiguous:  exitAmbiguous,
+	verify.Corrupt:    exitCorrupt,
+	verify.Unknown:    exitError,
+	verify.Unfinished: exitError,
 }
 
-// printFindings prints all that follows the verdict.
-func printFindings(ctx context.Context, out printer, v *verify.Result) error {
+// printFindings prints all but the verdict.
+func printFindings(out printer, v *verify.Result, choices []verify.Choice) error {
 	for _, gap := range v.Gaps {
 		if err := out.put(damageOf(gap)); err != nil {
 			return err
@@ -98,25 +99,22 @@ func printFindings(ctx context.Context, out printer, v *verify.Result) error {
 			return err
 		}
 	}
-	remarks, err := v.Remarks()
-	printNotes(out, remarks)
-	if err != nil {
-		return err
-	}
 	if v.Set != nil {
 		for _, c := range v.Set.Costs {
-			if err := out.put(costLine{Name: picture.NameOf(c.Stream), Lost: c.Lost, Why: words.Plain(c.Why)}); err != nil {
+			if err := out.put(costLine{Name: picture.NameOf(c.Stream), Lost: c.Lost, Why: c.Why.Error()}); err != nil {
 				return err
 			}
 		}
 	}
-	advice, err := v.Advice(ctx)
-	printNotes(out, advice)
-	return err
-}
-
-func printNotes(out printer, notes verify.Notes) {
+	notes, err := v.Notes()
 	for _, note := range notes {
 		_ = out.put(noteLine{Note: note}) // the last flush reports the error
 	}
+	if len(choices) > 0 {
+		out.say("\nYour choices, the safest first:\n")
+	}
+	for i, c := range choices {
+		_ = out.put(choiceLine{Choice: c, number: i + 1})
+	}
+	return err
 }

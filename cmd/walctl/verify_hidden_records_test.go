@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -34,14 +35,8 @@ func TestVerifyNamesTheRecordsThatAFrontHidesAndTheWayBack(t *testing.T) {
 	r := walctl(fsys, "", "verify", dir)
 	require.Equal(t, exitAmbiguous, r.exit, "verify does not warn")
 	require.Contains(t, r.out, "ends the log at LSN 2, but the directory also has records 3 to 5 and a newer meta\n")
-	const advice = "mv log/FRONT log/FRONT.backup && walctl repair log\n"
-	require.Contains(t, r.out, advice)
-	r = walctl(fsys, "", "repair", dir)
-	require.NotZero(t, r.exit)
-	require.Contains(t, r.out, advice)
-
-	require.NoError(t, fsys.Rename("log/FRONT", "log/FRONT.backup"))
-	require.Zero(t, walctl(fsys, "", "repair", dir).exit)
+	require.Contains(t, r.out, "do not start the program")
+	choose(t, fsys, dir, verify.Rebuild)
 	require.Zero(t, walctl(fsys, "", "verify", "-expect", "5", dir).exit)
 	l := open(t, fsys)
 	defer l.Close()
@@ -58,10 +53,9 @@ func TestWayBackFromABackupOverATruncatedLogKeepsItsRecords(t *testing.T) {
 	for _, name := range must(fsys.List("copy")) {
 		write(t, fsys, "log/"+name, read(t, fsys, "copy/"+name))
 	}
-	answers(t, fsys, "verify log", exitAmbiguous, "log/FRONT.backup && walctl recover log OUT, then walctl import -from 9 OUT NEW\n")
-	require.NoError(t, fsys.Rename("log/FRONT", "log/FRONT.backup"))
-	walctl(fsys, "", "recover", dir, "out")
-	answers(t, fsys, "import -from 9 out new", exitSound, "records 9 to 10")
+	answers(t, fsys, "verify log", exitAmbiguous, "also has records 9 to 10")
+	choose(t, fsys, dir, verify.KeepLater)
+	answers(t, fsys, "verify log", exitSound, "records 9 to 10")
 }
 
 func TestVerifyNamesTheFilesThatWereSetAsideAndTheWayBack(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/picture"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -14,13 +15,16 @@ import (
 // This file has the lines that verify prints.
 
 type verdictLine struct {
-	_       struct{}       `doc:"the verdict, first"`
-	Verdict verify.Verdict `json:"verdict" doc:"sound, degraded, torn, ambiguous, corrupt or unknown"`
+	_       struct{}       `doc:"the verdict: first from verify, last from repair"`
+	Verdict verify.Verdict `json:"verdict" doc:"sound, degraded, torn, ambiguous, corrupt, unknown or unfinished"`
 	Why     string         `json:"why" doc:"the verdict in a sentence"`
+	Starts  verify.Outlook `json:"starts" doc:"whether the program starts with the log as it is: yes, no or maybe"`
 	Dir     string         `json:"dir" doc:"directory of the log"`
 	Log     string         `json:"log,omitempty" doc:"id of the log"`
 
 	*keptRecords // nil: the log is corrupt, or a file cannot be read
+
+	isLast bool // the verdict follows the description of the log
 }
 
 type keptRecords struct {
@@ -31,7 +35,7 @@ type keptRecords struct {
 }
 
 func newVerdictLine(dir string, v *verify.Result) verdictLine {
-	line := verdictLine{Dir: dir}
+	line := verdictLine{Dir: dir, Starts: v.Outlook()}
 	line.Verdict, line.Why = v.Verdict()
 	if v.Plan == nil {
 		return line
@@ -45,11 +49,18 @@ func newVerdictLine(dir string, v *verify.Result) verdictLine {
 }
 
 func (l verdictLine) String() string {
-	s := fmt.Sprintf("%s: %s\n", l.Verdict, l.Why)
-	if l.Log == "" {
-		return s
+	verdict := fmt.Sprintf("%s: %s\n", l.Verdict, l.Why)
+	if l.isLast {
+		return l.aboutLog() + verdict
 	}
-	s += fmt.Sprintf("log %s in %s", l.Log, l.Dir)
+	return verdict + l.aboutLog()
+}
+
+func (l verdictLine) aboutLog() string {
+	if l.Log == "" {
+		return ""
+	}
+	s := fmt.Sprintf("log %s in %s", l.Log, l.Dir)
 	if l.keptRecords != nil {
 		s += ": " + recordsIn(l.First, l.Last, l.Segments)
 		if l.First <= l.Last {
@@ -71,7 +82,7 @@ type damageLine struct {
 }
 
 func damageOf(p recovery.Piece) damageLine {
-	d := damageLine{Damage: words.Plain(p.Why), Path: p.Path, Offset: p.Offset, First: p.LSN}
+	d := damageLine{Damage: p.Why.Error(), Path: p.Path, Offset: p.Offset, First: p.LSN}
 	if p.Last != recovery.Unknown {
 		d.Last = &p.Last
 	}
@@ -138,4 +149,35 @@ type costLine struct {
 
 func (l costLine) String() string {
 	return fmt.Sprintf("lost in stream %q: %s\n", l.Text, words.Range(l.Lost))
+}
+
+type choiceLine struct {
+	_ struct{} `doc:"one thing that you can do; the safest comes first"`
+	verify.Choice
+
+	number int
+}
+
+func (l choiceLine) String() string {
+	s := fmt.Sprintf("%d. %s\n", l.number, l.Does)
+	for _, condition := range l.If {
+		s += labelled("Only if", condition.Text)
+	}
+	return s + costOf(l.Choice) + labelled("In", l.In) + labelled("Run", human.ShellCommand(l.Command)) + "\n"
+}
+
+func costOf(c verify.Choice) string {
+	s := labelled("Keeps", c.Keeps) + labelled("Loses", c.Loses)
+	for _, danger := range c.Dangers {
+		s += labelled("Danger", danger.Text)
+	}
+	return s
+}
+
+// labelled returns a line of a choice, or nothing if text is empty.
+func labelled(label, text string) string {
+	if text == "" {
+		return ""
+	}
+	return fmt.Sprintf("   %-8s %s\n", label+":", text)
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
@@ -86,8 +86,8 @@ var verdicts = []verified{
 		return fsys
 	}, 1, "unknown: a file cannot be read: read log/0000000000000002.seg: " + syscall.EIO.Error()},
 
-	{"record in a sealed segment", after(func(t *testing.T, fsys *memfs.Mem) { flip(t, fsys, path(1), "two") }), 2, "the log has record 1\n"},
-	{"record below the watermark", after(func(t *testing.T, fsys *memfs.Mem) { flip(t, fsys, path(3), "five") }), 2, "records 1 to 4"},
+	{"record in a sealed segment", after(func(t *testing.T, fsys *memfs.Mem) { flip(t, fsys, path(1), "two") }), 2, "the program starts, but cannot read record 2\n"},
+	{"record below the watermark", after(func(t *testing.T, fsys *memfs.Mem) { flip(t, fsys, path(3), "five") }), 2, "missing: record 5"},
 	{"missing segment", after(func(t *testing.T, fsys *memfs.Mem) { remove(t, fsys, path(2)) }), 2, "the file is missing"},
 	{"missing oldest segment", after(func(t *testing.T, fsys *memfs.Mem) { remove(t, fsys, path(1)) }), 2, "the file is missing"},
 	{"missing only segment", afterCrash(func(t *testing.T, fsys *memfs.Mem) { remove(t, fsys, path(1)) }), 2, "the file is missing"},
@@ -172,7 +172,9 @@ func TestVerifySaysWhetherOpenWouldNotice(t *testing.T) {
 }
 
 // A point-in-time recovery does what verify says that it would.
-func TestPointInTimeKeepsWhatVerifySays(t *testing.T) {
+func TestPointInTimeKeepsWhatTheChoiceSays(t *testing.T) {
+	said := 0
+	defer func() { require.NotZero(t, said) }()
 	for _, v := range verdicts {
 		if v.exit != exitCorrupt {
 			continue
@@ -180,13 +182,15 @@ func TestPointInTimeKeepsWhatVerifySays(t *testing.T) {
 		t.Run(strings.ReplaceAll(v.name, " ", "-"), func(t *testing.T) {
 			fsys := v.make(t)
 			before := must(fsys.List(dir))
-			_, said, _ := strings.Cut(walctl(fsys, "", "verify", dir).out, "Before the first damage, the log has ")
-			said, _, _ = strings.Cut(said, "\n")
-			said, _, _ = strings.Cut(said, ",")
+			list := choices(t, fsys, dir, "-n")
 			l, err := wal.Open(dir, &wal.Options{FS: fsys, SegmentSize: 8 << 10, Recovery: wal.PointInTime, ReuseLSNs: true})
 			require.NoError(t, err)
-			kept, _, _ := strings.Cut(words.Span(l.FirstLSN(), l.LastLSN()), ",")
-			require.Equal(t, said, kept)
+			for _, c := range list {
+				if c.Step == verify.ReuseLSNs && c.Kept != nil {
+					require.Equal(t, []verify.Span{{First: l.FirstLSN(), Last: l.LastLSN()}}, c.Kept)
+					said++
+				}
+			}
 			appendAll(t, l, "it goes on")
 			require.NoError(t, l.Close())
 			require.Equal(t, 0, walctl(fsys, "", "verify", dir).exit)

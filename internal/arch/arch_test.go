@@ -28,12 +28,12 @@ var diagram = []row{
 		"cmd/walctl/internal/probe cmd/walctl/internal/progress cmd/walctl/internal/repair cmd/walctl/internal/stream " +
 		"cmd/walctl/internal/transfer cmd/walctl/internal/verify cmd/walctl/internal/words internal/format/codec internal/human " +
 		"internal/format/kind internal/format/machinefmt internal/format/queuefmt internal/format/streamop internal/vfs recovery segment wal wal/archive " +
-		"wal/journal wal/queue"},
+		"wal/journal wal/queue cmd/walctl/internal/stage internal/unfinished"},
 	{"cmd/walctl/internal/archiving", "cmd/walctl/internal/bucket cmd/walctl/internal/content cmd/walctl/internal/keyring " +
 		"cmd/walctl/internal/logdir cmd/walctl/internal/outfile cmd/walctl/internal/progress internal/human internal/format/kind " +
-		"internal/vfs recovery segment wal wal/archive"},
+		"internal/vfs recovery segment wal wal/archive cmd/walctl/internal/stage internal/unfinished"},
 	{"cmd/walctl/internal/edit", "internal/format/restoremark cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
-		"internal/human internal/format/kind internal/owner recovery segment wal wal/queue"},
+		"internal/human internal/format/kind internal/owner recovery segment wal wal/queue cmd/walctl/internal/words"},
 	{"cmd/walctl/internal/compare", "cmd/walctl/internal/logdir segment"},
 	{"cmd/walctl/internal/logmap", "cmd/walctl/internal/census cmd/walctl/internal/content cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/picture cmd/walctl/internal/progress cmd/walctl/internal/verify cmd/walctl/internal/words recovery " +
@@ -41,26 +41,31 @@ var diagram = []row{
 	{"cmd/walctl/internal/census", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/picture cmd/walctl/internal/progress internal/format/raftfile cmd/walctl/internal/words " +
 		"internal/format/codec internal/vfs recovery segment wal/streams"},
-	{"cmd/walctl/internal/transfer", "internal/format/holdmark cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
-		"cmd/walctl/internal/progress cmd/walctl/internal/repair cmd/walctl/internal/stream cmd/walctl/internal/words " +
-		"internal/format/restoremark internal/format/codec internal/format/kind internal/format/raftfile internal/format/streamop internal/owner internal/vfs recovery segment wal " +
-		"wal/streams"},
 	{"cmd/walctl/internal/repair", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/verify cmd/walctl/internal/words internal/format/restoremark internal/format/kind internal/format/machinefmt " +
-		"cmd/walctl/internal/draft internal/owner internal/vfs recovery segment wal wal/streams"},
+		"cmd/walctl/internal/draft internal/owner internal/vfs recovery segment wal wal/streams " +
+		"cmd/walctl/internal/stage cmd/walctl/internal/transfer internal/unfinished cmd/walctl/internal/progress internal/human"},
+	{"cmd/walctl/internal/transfer", "internal/format/holdmark cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
+		"cmd/walctl/internal/progress cmd/walctl/internal/stream cmd/walctl/internal/words " +
+		"internal/format/restoremark internal/format/codec internal/format/kind internal/format/raftfile internal/format/streamop internal/owner internal/vfs recovery segment wal " +
+		"wal/streams cmd/walctl/internal/stage"},
+	{"cmd/walctl/internal/stage", "cmd/walctl/internal/logdir internal/format/holdmark internal/format/kind internal/format/restoremark " +
+		"internal/unfinished internal/vfs recovery segment wal"},
 	{"cmd/walctl/internal/verify", "internal/format/holdmark cmd/walctl/internal/content cmd/walctl/internal/logdir cmd/walctl/internal/progress " +
 		"cmd/walctl/internal/words internal/format/restoremark internal/human internal/format/kind internal/format/machinefmt internal/format/raftfile " +
-		"cmd/walctl/internal/draft internal/owner internal/format/queuefmt internal/vfs recovery segment wal wal/streams"},
-	{"cmd/walctl/internal/draft", "internal/format/raftfile internal/vfs recovery segment"},
+		"cmd/walctl/internal/draft internal/owner internal/format/queuefmt internal/vfs recovery segment wal wal/streams " +
+		"cmd/walctl/internal/keyring internal/unfinished"},
+	{"cmd/walctl/internal/draft", "internal/format/raftfile internal/vfs recovery segment cmd/walctl/internal/logdir"},
 	{"cmd/walctl/internal/content", "cmd/walctl/internal/keyring cmd/walctl/internal/logdir cmd/walctl/internal/words " +
 		"internal/format/restoremark internal/format/codec internal/human internal/format/kind internal/format/machinefmt internal/format/queuefmt internal/format/raftfile " +
 		"internal/format/streamop internal/vfs recovery segment wal wal/queue wal/streams"},
 	{"cmd/walctl/internal/keyring", "cmd/walctl/internal/decompress cmd/walctl/internal/logdir internal/format/codec recovery segment " +
 		"wal"},
 	{"cmd/walctl/internal/progress", "cmd/walctl/internal/logdir cmd/walctl/internal/words internal/vfs"},
-	{"cmd/walctl/internal/logdir", "internal/format/holdmark internal/format/archivefile internal/format/restoremark internal/vfs recovery segment wal"},
+	{"cmd/walctl/internal/logdir", "internal/format/holdmark internal/format/archivefile internal/format/restoremark internal/vfs recovery segment wal " +
+		"internal/unfinished"},
 	{"cmd/walctl/internal/outfile", "internal/vfs"},
-	{"cmd/walctl/internal/words", "recovery segment"},
+	{"cmd/walctl/internal/words", "recovery segment internal/format/kind internal/format/codec"},
 	{"cmd/walctl/internal/logtest", "internal/vfs internal/vfs/memfs segment wal"}, // for tests
 	{"cmd/walctl/internal/bucket", "cmd/walctl/internal/program wal/archive"},
 	{"cmd/walctl/internal/decompress", "cmd/walctl/internal/program internal/format/codec segment"},
@@ -95,7 +100,7 @@ var diagram = []row{
 	{"wal/tidwallkit", "internal/detach internal/format/kind internal/vfs internal/warnings wal"},
 	{"wal/archive", "internal/detach internal/format/holdmark wal wal/internal/chansync wal/internal/inner wal/streams internal/format/archivefile " +
 		"internal/format/codec internal/format/kind internal/format/machinefmt internal/format/restoremark " +
-		"internal/format/streamop recovery segment internal/vfs internal/warnings"},
+		"internal/format/streamop recovery segment internal/vfs internal/warnings internal/unfinished"},
 	{"wal/queue", "internal/format/restoremark internal/detach wal wal/internal/chansync wal/internal/inner wal/internal/reserve internal/format/queuefmt segment " +
 		"internal/owner internal/spin internal/vfs internal/warnings"},
 	{"wal/machine", "internal/detach wal wal/internal/chansync wal/internal/inner wal/internal/reserve wal/internal/savewatch wal/streams " +
@@ -111,13 +116,13 @@ var diagram = []row{
 	{"wal", "wal/internal/backup wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/inner " +
 		"wal/internal/intake wal/internal/redo wal/internal/supply wal/internal/tail wal/internal/viewer " +
 		"internal/format/codec internal/format/kind internal/format/restoremark recovery segment internal/owner " +
-		"internal/vfs internal/vfs/memfs internal/warnings"},
+		"internal/vfs internal/vfs/memfs internal/warnings internal/unfinished"},
 	{"wal/internal/inner", "internal/detach internal/format/holdmark wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/intake wal/internal/viewer " +
 		"internal/format/codec recovery segment internal/owner internal/vfs"},
 	{"wal/internal/intake", "wal/internal/commit internal/format/codec segment"},
 	{"wal/internal/holdsfile", "internal/format/holdmark wal/internal/chain wal/internal/commit segment internal/vfs"},
-	{"wal/internal/redo", "wal/internal/chain internal/format/codec recovery segment internal/vfs internal/format/kind"},
-	{"wal/internal/backup", "internal/format/codec segment internal/vfs internal/format/kind"},
+	{"wal/internal/redo", "wal/internal/chain internal/format/codec recovery segment internal/vfs internal/format/kind internal/unfinished"},
+	{"wal/internal/backup", "internal/format/codec segment internal/vfs internal/format/kind internal/format/restoremark internal/unfinished"},
 	{"wal/internal/commit", "internal/detach wal/internal/tail wal/internal/supply wal/internal/chain internal/format/codec segment internal/spin"},
 	{"wal/internal/tail", "wal/internal/supply wal/internal/chain internal/format/codec recovery segment internal/vfs internal/warnings"},
 	{"wal/internal/supply", "segment internal/vfs"},
@@ -128,7 +133,8 @@ var diagram = []row{
 	{"internal/format/restoremark", "segment internal/vfs"},
 	{"internal/format/kind", "internal/human internal/format/codec internal/format/machinefmt internal/owner internal/format/queuefmt internal/format/raftfile internal/format/streamop recovery segment internal/vfs"},
 	{"internal/format/codec", "recovery segment internal/human"},
-	{"recovery", "segment internal/vfs"},
+	{"recovery", "segment internal/vfs internal/unfinished"},
+	{"internal/unfinished", "segment internal/human internal/vfs"},
 	{"internal/format/machinefmt", "segment"},
 	{"internal/format/queuefmt", "segment"},
 	{"internal/format/raftfile", "segment"},

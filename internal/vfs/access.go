@@ -7,7 +7,7 @@ import (
 	"runtime"
 )
 
-// CopyAccess gives the new file to the mode of the file from. If this process is root, it gives it the owner too.
+// CopyAccess gives the new file or directory to the mode of from. If this process is root, it gives it the owner too.
 func CopyAccess(fsys FS, from, to string) error { return fsys.copyAccess(from, to) }
 
 func (Sealed) copyAccess(_, _ string) error { return nil }
@@ -24,7 +24,11 @@ func (osFS) copyAccess(from, to string) error {
 	if err != nil {
 		return err
 	}
-	file, err := openOwn(to)
+	mode := os.O_RDWR
+	if model.IsDir() {
+		mode = os.O_RDONLY
+	}
+	file, err := openOwn(to, mode)
 	if err != nil {
 		return err
 	}
@@ -35,8 +39,8 @@ func (osFS) copyAccess(from, to string) error {
 }
 
 // openOwn opens a file for a change of its access. It refuses a symbolic link, which may lead to any file.
-func openOwn(name string) (*os.File, error) {
-	file, err := OpenFile(name, os.O_RDWR, 0)
+func openOwn(name string, mode int) (*os.File, error) {
+	file, err := OpenFile(name, mode, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -179,7 +179,7 @@ func (d *osDir) LimitPerm(perm fs.FileMode) {
 	if d.newFile == "" || d.permOf(d.newFile)&d.denied == 0 {
 		return
 	}
-	if file, err := openOwn(d.newFile); err == nil { // it is empty, so a failure shows nothing
+	if file, err := openOwn(d.newFile, os.O_RDWR); err == nil { // it is empty, so a failure shows nothing
 		_ = file.Chmod(d.permOf(d.newFile) &^ d.denied)
 		_ = file.Close()
 	}

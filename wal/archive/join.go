@@ -47,7 +47,8 @@ func (a *Archiver) plan(ctx context.Context, img *inner.Image) (p plan, err erro
 	} else if p, err = a.join(ctx, img, tip, tip); err == nil && (!a.explains(p, note) || busy != nil && consents) {
 		if !consents {
 			return p, fmt.Errorf("%w: the archive has timeline %d up to LSN %d, from %s. The log in %s may be an older copy, or have lost records. "+
-				"If it is a copy, run \"walctl archive -end\" on it, and give it another archive. If it is the right one, set Options.NewTimeline to %d",
+				"If it is a copy, run \"walctl archive -end\" on it, and give it another archive. If it is the right one, set Options.NewTimeline to %[6]d, "+
+				"or run walctl archive -new-timeline %[6]d",
 				ErrDiverged, tip.Timeline, tip.End.Last, head.Writer, a.log.Dir, tip.Timeline+1)
 		}
 		restored = true

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/testkit/codectest"
+	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -145,7 +146,7 @@ func TestRestoreRefusesADirectoryWithAnyData(t *testing.T) {
 			_, err := Restore(t.Context(), m.link, dir, &RestoreOptions{FS: m.disk.FS()})
 			return err
 		}
-		m.ok(writeFile(m.disk.FS(), logDir+"/"+busyName, nil)) // as a crash after FRONT leaves it
+		m.ok(writeFile(m.disk.FS(), logDir+"/"+unfinished.Restoring, nil)) // as 1a442383 leaves it if it crashes after FRONT
 		require.ErrorIs(t, restore(logDir), fs.ErrExist)
 		require.ErrorIs(t, restore("/"), fs.ErrExist)
 		require.Equal(t, "a1-a3", m.has())

@@ -12,19 +12,17 @@ import (
 
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/restoremark"
+	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
 
-// This file makes the directory of a restored log. It is a log once it has FRONT. Until then it has the
-// file RESTORING, which keeps wal.Open from creating an empty log there.
+// This file makes the directory of a restored log. Until the log is whole, the directory has the mark of package
+// unfinished, which keeps wal.Open out.
 
-const (
-	busyName = restoremark.Restoring
-	noteName = restoremark.Restored
-)
+const noteName = restoremark.Restored
 
 // note is the content of the file .restored. It tells a restored log from the one that was lost, and
 // from other restored ones.
@@ -75,14 +73,9 @@ func beginTarget(fsys vfs.FS, dir string) (_ *target, err error) {
 		return nil, err
 	}
 	t.lock.LimitPerm(vfs.Private)
-	if err = mayRestore(t.lock, t.dir); err == nil {
+	err = mayRestore(t.lock, t.dir)
+	if err == nil {
 		err = t.clear()
-	}
-	if err == nil {
-		err = writeFile(t.lock, t.path(busyName), nil)
-	}
-	if err == nil {
-		err = t.lock.SyncDir(t.dir)
 	}
 	if err != nil {
 		_ = t.lock.Close() // err is the one to report
@@ -94,23 +87,30 @@ func beginTarget(fsys vfs.FS, dir string) (_ *target, err error) {
 // mayRestore returns nil if dir is empty, or has an interrupted restore.
 func mayRestore(fsys vfs.FS, dir string) error {
 	names, err := fsys.List(dir)
-	interrupted := slices.Contains(names, busyName)
+	if err := unfinished.CheckCopy(fsys, dir, names); err != nil {
+		return fmt.Errorf("archive: %w", err)
+	}
+	interrupted := unfinished.Among(names)
 	for _, name := range names {
-		if name != segment.LockName && name != "lost+found" && !segment.IsHidden(name) && !(interrupted && (name == busyName || isRestored(name))) {
+		if name != segment.LockName && name != "lost+found" && !segment.IsHidden(name) && !(interrupted && (name == unfinished.Name || isRestored(name))) {
 			return fmt.Errorf("archive: %s has %s, want an empty directory: %w", dir, name, fs.ErrExist)
 		}
 	}
 	return err
 }
 
-// isRestored reports whether a restore makes a file with that name, other than FRONT.
+// isRestored reports whether a restore makes a file with that name.
 func isRestored(name string) bool {
 	_, isSegment := segment.ParseName(strings.TrimSuffix(strings.TrimSuffix(name, segment.Ext), segment.TempExt) + segment.Ext)
-	return isSegment || name == segment.FrontName+segment.TempExt || name == noteName || kind.IsGuard(name)
+	isFront := strings.TrimSuffix(name, segment.TempExt) == segment.FrontName
+	return isSegment || isFront || name == noteName || name == unfinished.Restoring || kind.IsGuard(name)
 }
 
-// clear durably removes the files of a restore that has no FRONT.
+// clear durably marks the directory, and removes the files of a restore.
 func (t *target) clear() error {
+	if err := restoremark.Create(t.lock, t.dir, unfinished.Name); err != nil {
+		return err
+	}
 	names, err := t.lock.List(t.dir)
 	for _, name := range names {
 		if err == nil && isRestored(name) {
@@ -168,16 +168,17 @@ func (t *target) commit(front segment.Front, n note) error {
 	if err != nil {
 		return err
 	}
-	return segment.CreateFront(t.lock, t.dir, t.path(segment.FrontName), front)
+	if err := segment.CreateFront(t.lock, t.dir, t.path(segment.FrontName), front); err != nil {
+		return err
+	}
+	return restoremark.Remove(t.lock, t.dir, unfinished.Name)
 }
 
-// end unlocks the directory. After the error failed it first removes the files of the restore. RESTORING
+// end unlocks the directory. After the error failed it first removes the files of the restore. The mark
 // then stays, so that a program that ignores the error does not begin with an empty log.
 func (t *target) end(failed error) {
-	if failed == nil {
-		_, _ = t.lock.Remove(t.path(busyName)), t.lock.SyncDir(t.dir) // beside FRONT it means nothing
-	} else if removeFile(t.lock, t.path(segment.FrontName)) == nil && t.lock.SyncDir(t.dir) == nil {
-		_ = t.clear() // the next restore does that too
+	if failed != nil && t.clear() != nil {
+		_ = restoremark.Remove(t.lock, t.dir, segment.FrontName) // the disk may have no room for the mark
 	}
 	_ = t.lock.Close() // it has no data
 }
@@ -190,12 +191,9 @@ func (t *target) discard(failed error) error {
 			failed = plan.Refusal()
 		}
 	}
-	err := removeFile(t.lock, t.path(segment.FrontName))
+	err := t.clear()
 	if err == nil {
-		err = t.clear()
-	}
-	if err == nil {
-		err = t.lock.Remove(t.path(busyName))
+		err = t.lock.Remove(t.path(unfinished.Name))
 	}
 	return errors.Join(failed, err, t.lock.Close())
 }

@@ -96,7 +96,8 @@ type lapseError struct {
 
 func (e *lapseError) Error() string {
 	return fmt.Sprintf("%v: %s. If this log is a copy, run \"walctl archive -end\" on it, and give it another archive. "+
-		"If that writer has died, this log takes over in %v. To take over at once, set Options.NewTimeline to %d", errBusy, e.writer, e.left.Round(time.Second), e.timeline)
+		"If that writer has died, this log takes over in %v. To take over at once, set Options.NewTimeline to %[4]d, or run walctl archive -new-timeline %[4]d",
+		errBusy, e.writer, e.left.Round(time.Second), e.timeline)
 }
 
 func (e *lapseError) Unwrap() error { return errBusy }

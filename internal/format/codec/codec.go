@@ -202,7 +202,7 @@ func (c *Codec) fits(plan *recovery.Plan) error {
 	case c != nil && c.stored:
 		return nil
 	case encrypted && !c.Encrypts():
-		return errNoKeys
+		return ErrNoKeys
 	case f.Codecs&segment.CodecCompressed != 0 && (c == nil || c.compressor == nil):
 		return errNoCompressor
 	case !encrypted && hasRecords:
@@ -224,14 +224,18 @@ func (c *Codec) need(ids ...segment.KeyID) (err error) {
 }
 
 var (
-	errNoKeys       = fmt.Errorf("%w: the data is encrypted, and no keys were given", ErrKey)
+	// ErrNoKeys is the ErrKey of a codec without any key.
+	ErrNoKeys = fmt.Errorf("%w: the data is encrypted, and no keys were given", ErrKey)
+
 	errNoCompressor = fmt.Errorf("%w: the log has been compressed, and no Compressor was given: see adapter/compress", ErrCodec)
-	errPlain        = fmt.Errorf("%w: the data is not encrypted: if it is older than the first key, set CodecOptions.AcceptPlain", ErrCodec)
+
+	// ErrPlain is the ErrCodec for plain data, if the codec has keys and accepts no such data.
+	ErrPlain = fmt.Errorf("%w: the data is not encrypted: if it is older than the first key, set CodecOptions.AcceptPlain", ErrCodec)
 )
 
 func (c *Codec) mayBePlain() error {
 	if c.Encrypts() && !c.acceptPlain {
-		return errPlain
+		return ErrPlain
 	}
 	return nil
 }
@@ -278,7 +282,7 @@ func (c *Codec) decode(buf *Buffer, k kind, form segment.Codec, label, stored []
 	case form == method:
 		data, err = stored, c.mayBePlain()
 	case !c.Encrypts():
-		err = errNoKeys
+		err = ErrNoKeys
 	case method == 0:
 		buf.B, err = c.keys.decrypt(buf.B[:0], associated(k, form, label), stored)
 		data = buf.B

@@ -30,10 +30,8 @@ type Kind struct {
 	hasFile func(name string) bool // recognizes a file that no other kind has; may be nil
 
 	// Who may write.
-	Grant      owner.Kinds // wal.Open wants it from a writer; 0: any program may write
-	HowToOpen  string      // for a writer without the grant
-	NoAppend   string      // what to do instead of "walctl append"; "": that does no harm
-	NoTruncate string      // the same for "walctl truncate"
+	Grant     owner.Kinds // wal.Open wants it from a writer; 0: any program may write
+	HowToOpen string      // for a writer without the grant
 
 	// What a whole copy is.
 	HasStreams bool                                             // only package streams knows which records are live
@@ -51,11 +49,6 @@ type Kind struct {
 	BlankMeta  func(first segment.LSN) []byte         // replaces the metas if all are damaged; nil: there is no such meta
 	Dependents func(fsys vfs.FS, dir string) []string // returns the logs that lose records with this one; may be nil
 	Renumbers  bool                                   // the records may get other LSNs
-	Loses      string                                 // says what else is lost with the newest records
-	LostMeta   string                                 // says what it means if the newest meta is lost
-	Consent    string                                 // says how to start the owner after a loss, if it then refuses
-	NewID      string                                 // says what the owner needs if an import has given the log a new id
-	Restore    string                                 // says what to do if no command leaves a log that the owner opens
 }
 
 // Sidecar is wal.Sidecar. If it is zero, the log has none.

@@ -20,9 +20,8 @@ import (
 
 // Files in the directory of a log.
 const (
-	Mark      = ".giving-up" // empty
-	Restoring = "RESTORING"  // exists while a restore runs, and after one that was interrupted
-	Restored  = ".restored"  // a note in JSON that says where the log came from. It outlasts the mark
+	Mark     = ".giving-up" // empty
+	Restored = ".restored"  // a note in JSON that says where the log came from. It outlasts the mark
 
 	streamPrefix = ".restored-stream-"
 )

@@ -15,7 +15,7 @@ var (
 	warnsOfTorn    = regexp.MustCompile(`aborted records can count as committed|transactions may be torn`)
 	hasAllRecords  = regexp.MustCompile(`has all records`)
 	restoredUpTo   = regexp.MustCompile(`It has the records that were acknowledged before (\S+Z)`)
-	isWholeAgain   = regexp.MustCompile(`(?s)repaired: .*the log is whole`)
+	isWholeAgain   = regexp.MustCompile(`(?s)repaired: .*\n(sound|torn): `)
 	offersReplace  = regexp.MustCompile(`run: tidemark members replace`)
 	waitsToBeAdded = regexp.MustCompile(`the server waits for "tidemark members add"`)
 )
@@ -48,7 +48,7 @@ var sentences = []*sentence{
 	says(`A damaged member must not vote.`, nil),
 	says(`Keep this member stopped, and keep its directory. This lists all damage: tidemark verify $…`, nil),
 	says(`First try the repair, which undoes a flipped bit and loses nothing: $… `+
-		`If it prints "repaired" and "the log is whole", remove "[…]" if that exists, and start the member.`, repairMember),
+		`If it prints "repaired", and ends with "sound" or "torn", remove "[…]" if that exists, and start the member.`, repairMember),
 	says(`Never pass -accept-loss to walctl repair, run walctl drop, cut a log or restore a copy: the others rely on this member's records.`, nil),
 	says(`If the damage stays, replace the member. To do so,`, nil),
 	says(`To replace it,`, nil),

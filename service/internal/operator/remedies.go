@@ -42,9 +42,12 @@ func accept(c *course, n notice, _ []string) bool {
 	return true
 }
 
+// verdictExits are those of walctl repair for a log that is corrupt, torn or ambiguous.
+var verdictExits = []int{2, 3, 4}
+
 func repair(c *course, n notice, words []string) bool {
 	c.stop()
-	if isWholeAgain.MatchString(c.obeyLine(words[1], exitDamaged).text) {
+	if isWholeAgain.MatchString(c.obeyLine(words[1], verdictExits...).text) {
 		for _, p := range n.about {
 			delete(c.named, p)
 		}
@@ -265,7 +268,7 @@ func letItRun(c *course, n notice, words []string) bool {
 
 func repairMember(c *course, _ notice, words []string) bool {
 	c.stop()
-	if isWholeAgain.MatchString(c.obeyLine(words[1], exitDamaged).text) {
+	if isWholeAgain.MatchString(c.obeyLine(words[1], verdictExits...).text) {
 		c.remove(words[2])
 		c.startsNext = true
 	}

@@ -27,6 +27,8 @@ import (
 
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/format/restoremark"
+	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -116,6 +118,30 @@ func Write(src Source, lock vfs.LockedDir, dir string) (last segment.LSN, err er
 	if err := t.readFront(); err != nil {
 		return 0, err
 	}
+	if slices.ContainsFunc(t.had, isOfLog) && !unfinished.Among(t.had) {
+		return t.write()
+	}
+	return t.writeFirst()
+}
+
+func isOfLog(name string) bool { return name == segment.FrontName || filepath.Ext(name) == segment.Ext }
+
+// writeFirst is write for a target that has never had a log. Its mark keeps a part of the files from counting as a log.
+func (t *target) writeFirst() (last segment.LSN, err error) {
+	err = restoremark.Create(t.lock, t.dir, unfinished.Name)
+	if err == nil {
+		last, err = t.write()
+	}
+	if err == nil {
+		return last, restoremark.Remove(t.lock, t.dir, unfinished.Name)
+	}
+	if names, listErr := t.lock.List(t.dir); listErr == nil && !unfinished.Among(t.had) && len(names) == len(t.had)+1 {
+		t.remove(t.path(unfinished.Name)) // it is the only new file
+	}
+	return 0, err
+}
+
+func (t *target) write() (last segment.LSN, err error) {
 	defer t.unstage(&image{})
 	img, err := t.prepareSteadily()
 	if err != nil {
@@ -125,11 +151,11 @@ func Write(src Source, lock vfs.LockedDir, dir string) (last segment.LSN, err er
 		return 0, err
 	}
 	t.sweep(img)
-	if err := kind.Of(t.metas[segment.Name(img.front.End.ID)]).Guard(lock, dir); err != nil {
+	if err := kind.Of(t.metas[segment.Name(img.front.End.ID)]).Guard(t.lock, t.dir); err != nil {
 		return 0, err
 	}
 	last = img.last()
-	src.Logger.Info("wal: checkpoint", "dir", dir, "last", last, "linked", t.linked, "copied", t.copied)
+	t.src.Logger.Info("wal: checkpoint", "dir", t.dir, "last", last, "linked", t.linked, "copied", t.copied)
 	return last, nil
 }
 

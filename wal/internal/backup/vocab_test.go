@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/testkit/view"
+	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -110,10 +111,10 @@ func viewOf(t *testing.T, l *wal.Log) view.View {
 	return v
 }
 
-// verified verifies the backup in dir and returns it, or nil if dir has no FRONT.
+// verified verifies the backup in dir and returns it, or nil if the first one has not finished.
 func verified(t *testing.T, fsys vfs.FS, dir string) *view.View {
 	t.Helper()
-	if names, _ := fsys.List(dir); !slices.Contains(names, segment.FrontName) {
+	if names, _ := fsys.List(dir); unfinished.Among(names) || !slices.Contains(names, segment.FrontName) {
 		return nil
 	}
 	p, err := recovery.Examine(recovery.Config{FS: fsys, Dir: dir, Full: true})

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -21,7 +22,8 @@ func Roots(fsys vfs.FS, dir string) (roots []string) {
 	seen := []string{realDir}
 	for _, path := range slices.Compact([]string{dir, realDir}) {
 		for root, below := path, ""; root != below; below, root = root, filepath.Dir(root) {
-			if !vfs.HasFile(fsys, filepath.Join(root, Dir, segment.FrontName)) {
+			isThere := func(name string) bool { return vfs.HasFile(fsys, filepath.Join(root, Dir, name)) }
+			if !isThere(segment.FrontName) && !isThere(unfinished.Name) { // a repair may have set FRONT aside
 				continue
 			}
 			if found := vfs.RealPath(fsys, filepath.Join(root, Dir)); !slices.Contains(seen, found) {

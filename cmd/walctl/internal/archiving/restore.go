@@ -4,18 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"os"
 	"slices"
 	"time"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
-	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
-	"github.com/tidemark/tidemark/cmd/walctl/internal/outfile"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/stage"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
@@ -28,6 +26,7 @@ type RestoreOptions struct {
 	LogOnly  bool                   // leave out the program's snapshot
 	Rehearse bool                   // remove the log again
 	InTemp   bool                   // with Rehearse: use a temporary directory instead of the log's
+	Target   stage.Target           // gets the log, except in a rehearsal
 	Progress progress.Display
 	Warn     func(format string, args ...any)
 }
@@ -41,11 +40,18 @@ type restorer struct {
 	onlyMachine bool // the other points of the archive need an option for their snapshot
 }
 
-// Restore makes log from the archive at where. It returns the point, and how long the restore itself took.
-func Restore(ctx context.Context, where string, log content.Log, o RestoreOptions) (archive.Point, time.Duration, error) {
+// Restored is the result of [Restore].
+type Restored struct {
+	archive.Point
+	Took  time.Duration // the restore itself
+	Aside string        // the directory with the files of the old log; "": there was none
+}
+
+// Restore makes log from the archive at where.
+func Restore(ctx context.Context, where string, log content.Log, o RestoreOptions) (done Restored, err error) {
 	store, end, err := OpenStore(log.FS, where)
 	if err != nil {
-		return archive.Point{}, 0, err
+		return done, err
 	}
 	defer end()
 	if warning := human.FutureWarning(o.Archive.Time); warning != "" {
@@ -54,34 +60,38 @@ func Restore(ctx context.Context, where string, log content.Log, o RestoreOption
 	r := &restorer{ctx: ctx, log: log, opts: o}
 	if !o.Rehearse && o.Snapshot == "" && !o.LogOnly {
 		if err := r.needsNoSnapshot(store, where); err != nil {
-			return archive.Point{}, 0, err
+			return done, err
 		}
 	}
 	dir := log.Path
 	if o.InTemp {
 		dir, err = os.MkdirTemp("", "walctl-rehearsal-")
 		if err != nil {
-			return archive.Point{}, 0, err
+			return done, err
 		}
 		defer os.RemoveAll(dir)
 	}
 	began := time.Now()
-	p, err := r.restore(store, dir)
+	bar := o.Progress.Start("restore", 0)
+	if o.Rehearse {
+		done.Point, err = archive.Rehearse(ctx, store, dir, r.options(log.FS, bar))
+	} else {
+		err = r.restore(store, bar, &done)
+	}
+	bar.End()
 	if err != nil {
-		return p, 0, fmt.Errorf("restore from %s: %w", where, err)
+		return done, fmt.Errorf("restore from %s: %w", where, err)
 	}
-	took := time.Since(began)
+	done.Took = time.Since(began)
 	if !o.Rehearse {
-		r.advise(p)
+		r.advise(done.Point)
 	}
-	return p, took, nil
+	return done, nil
 }
 
-func (r *restorer) restore(store archive.Store, dir string) (p archive.Point, err error) {
-	bar := r.opts.Progress.Start("restore", 0)
-	defer bar.End()
+func (r *restorer) options(fsys vfs.FS, bar *progress.Bar) *archive.RestoreOptions {
 	o := r.opts.Archive
-	o.FS = r.log.FS
+	o.FS = fsys
 	o.Progress = bar.Of
 	if r.log.Keys.HasKeys() || !r.opts.Rehearse {
 		o.Codec = r.log.Keys.Codec()
@@ -95,31 +105,29 @@ func (r *restorer) restore(store archive.Store, dir string) (p archive.Point, er
 	if r.onlyMachine {
 		o.Verify = r.needsOnlyLog
 	}
-	if r.opts.Rehearse {
-		return archive.Rehearse(r.ctx, store, dir, &o)
+	return &o
+}
+
+func (r *restorer) restore(store archive.Store, bar *progress.Bar, done *Restored) (err error) {
+	snapshot, err := newSnapshotFile(r.opts.Target, r.opts.Snapshot)
+	if err != nil {
+		return err
 	}
-	if r.opts.Snapshot == "" {
-		return archive.Restore(r.ctx, store, dir, &o)
-	}
-	if (logdir.Dir{FS: r.log.FS}).Has(r.opts.Snapshot) {
-		return p, &fs.PathError{Op: "create", Path: r.opts.Snapshot, Err: fs.ErrExist}
-	}
-	wrote := false
-	o.Snapshot = func(_ wal.LSN, in io.Reader) error {
-		out, err := outfile.Create(r.log.FS, r.opts.Snapshot)
+	done.Aside, err = r.opts.Target.Fill(func(w *stage.Workshop) (err error) {
+		o := r.options(w.FS, bar)
+		o.Snapshot = snapshot.writer()
+		done.Point, err = archive.Restore(r.ctx, store, w.Path, o)
 		if err != nil {
 			return err
 		}
-		_, err = io.Copy(out, in)
-		err = out.Finish(err)
-		wrote = err == nil
-		return err
+		return snapshot.place(w)
+	})
+	if err != nil {
+		snapshot.undo()
+	} else if snapshot.old != "" {
+		r.opts.Warn("restore: the earlier %s is now %s", snapshot.path, snapshot.old)
 	}
-	p, err = archive.Restore(r.ctx, store, dir, &o)
-	if err != nil && wrote {
-		_ = r.log.FS.Remove(r.opts.Snapshot) // or the next try refuses to replace it
-	}
-	return p, err
+	return err
 }
 
 // advise says what the program may lack in the restored log.

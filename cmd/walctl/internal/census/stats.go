@@ -134,7 +134,7 @@ func (c *counter) add(p logdir.Piece) {
 func whyText(p logdir.Piece) string {
 	var c *segment.CorruptError
 	if !errors.As(p.Why, &c) {
-		return words.Plain(p.Why)
+		return p.Why.Error()
 	}
 	return fmt.Sprintf("%s at %d: %s", c.Path, c.Offset, words.Reason(c))
 }

@@ -45,7 +45,7 @@ func Only(st *streams.Stream) Choice {
 func DescribeSet(log content.Log, choose Choice) (picture.Set, []picture.Stream) {
 	set, err := log.ReadSet()
 	if err != nil {
-		return picture.Set{Error: words.Plain(err)}, nil
+		return picture.Set{Error: words.Undecoded(err), Undecoded: log.Keys.CannotDecode(err)}, nil
 	}
 	defer set.Close()
 	stats := set.Stats()

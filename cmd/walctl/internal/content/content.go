@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
@@ -14,7 +15,6 @@ import (
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/raftfile"
 	"github.com/tidemark/tidemark/internal/format/restoremark"
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -27,16 +27,17 @@ type Log struct {
 	ShowUnsynced bool // for the followers of its streams: see wal.Options
 }
 
-// Operands returns the end of a printed verify or repair: the keys if the log needs them, and the directory.
-func (l Log) Operands() string { return l.KeysFlag() + human.ShellWord(l.Path) }
-
-// KeysFlag returns the flag -keys and a space, or "" if walctl has no keys or the log needs none.
-func (l Log) KeysFlag() string {
+// Command returns the words of a command of walctl for the log: args, the keys if the log needs them, and the directory.
+func (l Log) Command(args ...string) []string {
+	command := append([]string{"walctl"}, args...)
 	front, _, err := l.ReadFront()
-	if l.Keys == nil || !l.Keys.HasKeys() || err == nil && front.Codecs&segment.CodecEncrypted == 0 {
-		return ""
+	if l.Keys != nil && l.Keys.HasKeys() && (err != nil || front.Codecs&segment.CodecEncrypted != 0) {
+		command = append(command, "-keys", l.Keys.Path())
 	}
-	return "-keys " + human.ShellWord(l.Keys.Path()) + " "
+	if strings.HasPrefix(l.Path, "-") {
+		command = append(command, "--")
+	}
+	return append(command, l.Path)
 }
 
 // VisibleMeta returns the part of the meta in force that needs no key.
@@ -98,24 +99,23 @@ func (l Log) TellingMeta(meta recovery.Piece) []byte {
 }
 
 // OwnerFinding returns an error if the owner refuses the log or finds it damaged, although plan has no damage.
-func (l Log) OwnerFinding(ctx context.Context, plan *recovery.Plan) (remedy string, err error) {
+func (l Log) OwnerFinding(ctx context.Context, plan *recovery.Plan) (starts bool, err error) {
 	k := kind.OfPlan(plan)
 	isNew := plan.Meta == nil && plan.Report.Last == 0
 	if plan.Refusal() != nil || isNew || k.HasStreams { // only its streams show what a set has lost
-		return "", nil
+		return true, nil
 	}
 	meta := VisibleMeta(plan)
 	if err := k.Check(meta, plan.Report.First, plan.Report.Last); err != nil {
-		return k.Restore + ".", err
+		return false, err
 	}
 	if !k.KeepsLSNs() || !l.Has(restoremark.Restored) { // only an import fills gaps, and it leaves that file
-		return "", nil
+		return true, nil
 	}
 	if n := l.countEmpty(ctx, k.Oldest(meta)); n > 0 {
-		return "The program starts, and passes them. " + k.Restore + " to get them back.",
-			fmt.Errorf("the log lacks %s: an import has put empty records in their place", words.Count(n, "item"))
+		return true, fmt.Errorf("the program starts, but lacks %s: empty records are in their place", words.Count(n, "item"))
 	}
-	return "", nil
+	return true, nil
 }
 
 // countEmpty returns the number of empty records from that LSN on.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
@@ -64,6 +65,6 @@ func (l Log) RefuseArchivedPart(ctx context.Context, command string) error {
 
 // Unchecked explains an error of [Log.Outside].
 func Unchecked(command string, err error) error {
-	return fmt.Errorf("%s: cannot see whether the log has the whole state of its streams: %w. To go on without that check, pass -log-only",
-		command, err)
+	return fmt.Errorf("%s: cannot see whether the log has the whole state of its streams: %s. To go on without that check, pass -log-only",
+		command, words.Undecoded(err))
 }

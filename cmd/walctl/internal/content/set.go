@@ -49,11 +49,17 @@ func (l Log) ReadStream(name string) (*streams.Set, *streams.Stream, error) {
 	return set, st, nil
 }
 
-// StreamNamed returns a stream of the set. name may be in quotes, as walctl prints it.
-func (l Log) StreamNamed(set *streams.Set, name string) (*streams.Stream, error) {
-	if unquoted, err := strconv.Unquote(name); err == nil && name[0] == '"' {
-		name = unquoted
+// StreamName returns the name of a stream. text may be in quotes, as walctl prints it.
+func StreamName(text string) string {
+	if unquoted, err := strconv.Unquote(text); err == nil && text[0] == '"' {
+		return unquoted
 	}
+	return text
+}
+
+// StreamNamed returns a stream of the set, by a text for [StreamName].
+func (l Log) StreamNamed(set *streams.Set, text string) (*streams.Stream, error) {
+	name := StreamName(text)
 	st, err := set.Stream(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%s has no stream %q: \"walctl ls\" lists the streams", l.Path, name)
@@ -63,5 +69,5 @@ func (l Log) StreamNamed(set *streams.Set, name string) (*streams.Stream, error)
 
 // UncheckedNote says why a command has not looked into a set.
 func UncheckedNote(why error) string {
-	return "The checksums of the log were checked, but not the streams in it: " + words.Plain(why)
+	return "The checksums of the log were checked, but not the streams in it: " + words.Undecoded(why)
 }

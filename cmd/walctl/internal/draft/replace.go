@@ -7,16 +7,14 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
-// KeptPrefix begins the name of a file with bad sectors that was replaced. The log ignores it. While it is there,
+// keptPrefix begins the name of a file with bad sectors that was replaced. The log ignores it. While it is there,
 // the file system gives these sectors to no other file.
-const KeptPrefix = ".unreadable-"
-
-// IsKept reports whether the name is that of a replaced file.
-func IsKept(name string) bool { return strings.HasPrefix(name, KeptPrefix) }
+const keptPrefix = ".unreadable-"
 
 // Replace durably puts a new file with the draft in the place of the old one. The caller holds the lock of the log.
 // A crash or an error leaves the old file or the new one.
@@ -79,18 +77,18 @@ func (d *Dir) takePlace(temp, path string) error {
 
 // KeptPath returns the path that the file has after [Dir.Replace].
 func (d *Dir) KeptPath(path string) string {
-	first := filepath.Join(d.path, KeptPrefix+filepath.Base(path))
+	first := filepath.Join(d.path, keptPrefix+filepath.Base(path))
 	kept := first
-	for n := 2; vfs.HasFile(d.FS, kept) && !d.isSame(path, kept); n++ {
+	for n := 2; vfs.HasFile(d.FS, kept) && !logdir.IsSame(d.FS, path, kept); n++ {
 		kept = fmt.Sprintf("%s.%d", first, n)
 	}
 	return kept
 }
 
-// keep gives the file a name with KeptPrefix. If the file system has no hard links, the file loses its own name.
+// keep gives the file a name with keptPrefix. If the file system has no hard links, the file loses its own name.
 func (d *Dir) keep(path string) error {
 	kept := d.KeptPath(path)
-	if d.isSame(path, kept) { // an interrupted repair has made it
+	if logdir.IsSame(d.FS, path, kept) { // an interrupted repair has made it
 		return nil
 	}
 	err := d.Link(path, kept)
@@ -98,20 +96,4 @@ func (d *Dir) keep(path string) error {
 		return err
 	}
 	return d.FS.RenameNew(path, kept)
-}
-
-func (d *Dir) isSame(a, b string) bool {
-	id := d.idOf(a)
-	return id != vfs.FileID{} && id == d.idOf(b)
-}
-
-// idOf returns zero if the id is not known.
-func (d *Dir) idOf(path string) vfs.FileID {
-	file, err := d.FS.Open(path, vfs.ReadOnly)
-	if err != nil {
-		return vfs.FileID{}
-	}
-	defer file.Close() // it was not even read
-	info, _ := file.Stat()
-	return info.ID
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -17,8 +18,8 @@ import (
 // MayAppend refuses a log whose records are no lines. The caller of [Append] asks it before it opens the input.
 func MayAppend(ctx context.Context, log content.Log) error {
 	k := kindOf(ctx, log)
-	if k.NoAppend != "" {
-		return fmt.Errorf("append: %s has %s: %s", log.Path, k.Name, k.NoAppend)
+	if k.Grant != 0 {
+		return fmt.Errorf("append: %s has %s: %s", log.Path, k.Name, words.For(k).NoAppend)
 	}
 	return nil
 }

@@ -58,28 +58,28 @@ func Rotate(log logdir.Dir) (Rotated, error) {
 	return ended, errors.Join(err, l.Close())
 }
 
-// DropConsumer deletes a consumer of a queue. It returns how many items that had not acknowledged.
-func DropConsumer(log content.Log, name string) (lag uint64, err error) {
+// DropConsumer deletes a consumer of a queue. It returns how many items that had not acknowledged, or nil if there was none.
+func DropConsumer(log content.Log, name string) (lag *uint64, err error) {
 	s, err := log.InspectQueue() // before queue.Open, which would make a queue of an empty log
 	if s.First == 0 {
-		return 0, err
+		return nil, err
 	}
 	at := slices.IndexFunc(s.Consumers, func(c queue.ConsumerStats) bool { return c.Name == name })
 	if at < 0 {
-		return 0, fmt.Errorf("drop: %s has no consumer %q: \"walctl consumers\" lists them", log.Path, name)
+		return nil, nil
 	}
 	strict, err := log.Keys.StrictCodec()
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	q, err := queue.Open(log.Path, &queue.Options{Log: wal.Options{FS: log.FS, MustExist: true, Codec: strict}})
 	if err != nil {
-		return 0, log.Explain(err)
+		return nil, log.Explain(err)
 	}
 	deleteErr := q.DeleteConsumer(name)
 	closeErr := q.Close()
 	if err := cmp.Or(deleteErr, closeErr); err != nil {
-		return 0, fmt.Errorf("drop: %w", err)
+		return nil, fmt.Errorf("drop: %w", err)
 	}
-	return s.Consumers[at].Lag, nil
+	return &s.Consumers[at].Lag, nil
 }

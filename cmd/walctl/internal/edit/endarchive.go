@@ -2,6 +2,7 @@ package edit
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
@@ -13,6 +14,11 @@ import (
 // FreeDropped deletes the segments that have only dropped records, and that no archive holds. On a full disk, a program
 // that truncates only after an append would never do so. It refuses an ambiguous tail, which Open would cut off.
 func FreeDropped(log logdir.Dir) error {
+	s, err := log.Survey()
+	followsDropped := func(h *recovery.Head) bool { return h.Begun() && h.First.Base <= s.Front.First }
+	if err != nil || len(s.Segments) < 2 || !slices.ContainsFunc(s.Segments[1:], followsDropped) {
+		return err
+	}
 	plan, err := recovery.Examine(log.Config())
 	if err != nil {
 		return log.Explain(err)

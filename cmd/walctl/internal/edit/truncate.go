@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/recovery"
@@ -45,8 +46,8 @@ func Truncate(ctx context.Context, log content.Log, t Truncation) (Truncated, er
 	if k == kind.Plain && plan != nil && plan.MetaCodec != 0 && log.TellingMeta(content.MetaOf(plan)) == nil {
 		return Truncated{}, fmt.Errorf("truncate: the meta of %s is encrypted, so nothing says whose log this is: pass -keys with its key", dir.Path)
 	}
-	if k.NoTruncate != "" {
-		return Truncated{}, fmt.Errorf("truncate: %s has %s: %s", dir.Path, k.Name, k.NoTruncate)
+	if k.Grant != 0 {
+		return Truncated{}, fmt.Errorf("truncate: %s has %s: %s", dir.Path, k.Name, words.For(k).NoTruncate)
 	}
 	sizes := map[uint64]int64{}
 	for _, h := range s.Segments {
@@ -60,7 +61,7 @@ func Truncate(ctx context.Context, log content.Log, t Truncation) (Truncated, er
 	}
 	result, err := t.apply(l, sizes)
 	if result.Last < result.First {
-		result.Consent = k.Consent
+		result.Consent = words.For(k).Consent
 	}
 	return result, errors.Join(err, l.Close())
 }

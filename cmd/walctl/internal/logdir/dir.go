@@ -11,13 +11,19 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 
 	"github.com/tidemark/tidemark/internal/format/archivefile"
-	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
+)
+
+// The beginnings of the names under which walctl keeps what it has changed. The log ignores them.
+const (
+	SavedPrefix = ".repaired-" // a file with the bytes that a repair has written over
+	AsidePrefix = ".replaced-" // a directory with the files that a command has replaced
 )
 
 // Dir is a directory that may have a log.
@@ -38,12 +44,31 @@ func (d Dir) Has(name string) bool {
 	return err == nil
 }
 
+// Without returns d as it would be without the file of that name.
+func (d Dir) Without(name string) Dir { return Dir{without{d.FS, name}, d.Path} }
+
+type without struct {
+	vfs.FS
+	name string
+}
+
+// List implements [vfs.FS].
+func (w without) List(dir string) ([]string, error) {
+	names, err := w.FS.List(dir)
+	return slices.DeleteFunc(names, func(name string) bool { return name == w.name }), err
+}
+
+// Open implements [vfs.FS].
+func (w without) Open(name string, mode vfs.Mode) (vfs.File, error) {
+	if filepath.Base(name) == w.name {
+		return nil, vfs.PathError("open", name, fs.ErrNotExist)
+	}
+	return w.FS.Open(name, mode)
+}
+
 // NoLog returns the error for a directory without a log. It says what is there instead.
 func (d Dir) NoLog() error {
-	switch {
-	case d.Has(restoremark.Restoring):
-		return fmt.Errorf("a restore to %s runs, or has not finished: wait for it, or run it again", d.Path)
-	case d.Has(archivefile.Head) && d.Has(archivefile.Lock):
+	if d.Has(archivefile.Head) && d.Has(archivefile.Lock) {
 		return fmt.Errorf("%s has an archive, not a log: \"walctl restore\" makes a log of it", d.Path)
 	}
 	return fmt.Errorf("no log in %s: the directory has no %s and no segments", d.Path, segment.FrontName)

@@ -91,3 +91,23 @@ func fileError(err error) error {
 	}
 	return err
 }
+
+// IsSame reports whether two paths are known to lead to one file.
+func IsSame(fsys vfs.FS, a, b string) bool {
+	id := idOf(fsys, a)
+	return id != vfs.FileID{} && id == idOf(fsys, b)
+}
+
+// idOf returns zero if the id is not known.
+func idOf(fsys vfs.FS, path string) vfs.FileID {
+	if !vfs.IsRegular(fsys, path) { // to open a pipe would wait for ever
+		return vfs.FileID{}
+	}
+	file, err := fsys.Open(path, vfs.ReadOnly)
+	if err != nil {
+		return vfs.FileID{}
+	}
+	defer file.Close() // it was not even read
+	info, _ := file.Stat()
+	return info.ID
+}

@@ -13,18 +13,6 @@ import (
 
 // This file sets and finds the mark of package restoremark.
 
-// GiveUp calls lose, which drops records and closes the log. Then it marks the log as restored. After an error,
-// any record may be lost, so the file of the mark stays.
-func (d Dir) GiveUp(lose func() error) error {
-	if err := d.whileLocked(func(d Dir) error { return restoremark.Set(d.FS, d.Path) }); err != nil {
-		return err
-	}
-	if err := lose(); err != nil {
-		return err
-	}
-	return d.MarkRestored()
-}
-
 // IsMarked reports whether the log is a copy or has given up records, and its program has not opened it since.
 func (d Dir) IsMarked() bool {
 	front, _, _ := d.ReadFront() // without FRONT it does not open
@@ -36,9 +24,6 @@ func (d Dir) HasMarkedStreams() bool {
 	names, _ := d.FS.List(d.Path) // then the set does not open
 	return len(restoremark.StreamsAmong(names)) > 0
 }
-
-// KeepAll undoes a [Dir.GiveUp] that has failed before it has dropped a record.
-func (d Dir) KeepAll() error { return d.whileLocked(Dir.clearMark) }
 
 // MarkRestored marks a closed log that has lost records.
 func (d Dir) MarkRestored() error { return d.MarkWith(restoremark.NoteOfLoss) }
@@ -52,7 +37,7 @@ func (d Dir) MarkWith(note string) error {
 		if err := d.end(); err != nil {
 			return err
 		}
-		return d.clearMark()
+		return restoremark.Clear(d.FS, d.Path)
 	})
 }
 
@@ -76,8 +61,6 @@ func (d Dir) end() error {
 	}
 	return segment.CreateFront(d.FS, d.Path, filepath.Join(d.Path, segment.FrontName), front)
 }
-
-func (d Dir) clearMark() error { return restoremark.Clear(d.FS, d.Path) }
 
 // note makes a durable note of a restore that names no archive. It keeps a note that is there, unless a crash has left it empty.
 func (d Dir) note(text string) error {

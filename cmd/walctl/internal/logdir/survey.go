@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -56,6 +57,9 @@ func (d Dir) Survey() (*Survey, error) {
 func (d Dir) surveyOnce() (*Survey, error) {
 	names, err := d.FS.List(d.Path)
 	if err != nil {
+		return nil, err
+	}
+	if err := unfinished.Check(d.FS, d.Path, names); err != nil {
 		return nil, err
 	}
 	s := &Survey{Dir: d}

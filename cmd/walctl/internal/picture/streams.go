@@ -10,6 +10,8 @@ type Set struct {
 	Bytes    int64    `json:"live_bytes" doc:"bytes of their data"`
 	LogBytes int64    `json:"log_bytes" doc:"bytes of the log, up to the last record of each segment"`
 	Error    string   `json:"set_error,omitempty" doc:"why the set cannot be opened; the numbers are 0 then"`
+
+	Undecoded bool `json:"-"` // Error is no damage
 }
 
 // Stream describes a stream of a set.

@@ -28,17 +28,17 @@ type copier struct {
 }
 
 // checkCopy refuses a source that is no copy of the log.
-func checkCopy(log *logdir.Survey, source logdir.Dir) error {
+func checkCopy(log, source logdir.Dir) error {
 	c, err := source.Survey()
 	if err != nil {
 		return fmt.Errorf("repair: -from: %w", err)
 	}
-	dir, dirErr := source.FS.Abs(log.Dir.Path)
+	dir, dirErr := source.FS.Abs(log.Path)
 	if from, err := source.FS.Abs(source.Path); err != nil || dirErr != nil || from == dir {
-		return cmp.Or(err, dirErr, fmt.Errorf("repair: -from: want two directories, got %s twice", log.Dir.Path))
+		return cmp.Or(err, dirErr, fmt.Errorf("repair: -from: want two directories, got %s twice", log.Path))
 	}
-	if c.FrontErr == nil && log.FrontErr == nil && c.Front.Log != log.Front.Log {
-		return fmt.Errorf("repair: -from: %s is a copy of another log: its id is %s, want %s", source.Path, c.Front.Log, log.Front.Log)
+	if front, _, err := log.ReadFront(); err == nil && c.FrontErr == nil && c.Front.Log != front.Log {
+		return fmt.Errorf("repair: -from: %s is a copy of another log: its id is %s, want %s", source.Path, c.Front.Log, front.Log)
 	}
 	return nil
 }

@@ -7,14 +7,15 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/draft"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
-	"github.com/tidemark/tidemark/wal"
 )
 
 // target is the directory that is being repaired, and the account of the changes to it.
@@ -27,41 +28,41 @@ type target struct {
 	changes int
 	drafted map[string][]Change // by path: those that are only in a draft so far
 	saved   savedFile
-	sectors sectors
+	sectors *verify.Unreadable // what the drafts that are left lack; nil: none is left
 }
 
-// repairLocked makes all repairs that lose nothing, and deals with bad sectors. When it returns, the log is unlocked again.
-func (r *repairer) repairLocked(ctx context.Context) (*target, error) {
+// repairLossless makes all repairs that lose nothing.
+func (r *repairer) repairLossless(ctx context.Context) (_ *target, err error) {
 	dir, o := r.log.Dir, r.opts
+	if !o.DryRun {
+		dir = r.stage.Dir
+	}
 	t := &target{Dir: dir, dryRun: o.DryRun, onChange: o.OnChange, drafted: map[string][]Change{}}
+	t.saved = savedFile{fsys: dir.FS, dir: dir.Path}
 	var from *copier
 	if o.From != "" {
-		from = &copier{target: t, source: logdir.Dir{FS: dir.FS, Path: o.From}}
-	}
-	unlock, err := t.lock()
-	if err != nil {
-		return nil, err
-	}
-	err = t.findSectors(ctx)
-	if err == nil && !t.sectors.found {
-		err = r.checkWithoutSectors()
-	}
-	if err == nil {
-		err = repairInPasses(ctx, t, from, o.Search)
-	}
-	if err == nil {
-		err = t.replaceFiles(ctx, r.log, o)
-	}
-	err = errors.Join(err, t.saved.close(), unlock())
-	if err != nil || from == nil {
-		return t, err
-	}
-	for _, left := range from.left {
-		if err := o.OnLeft(left); err != nil {
+		from = &copier{target: t, source: logdir.Dir{FS: r.log.FS, Path: o.From}}
+		if err := checkCopy(r.log.Dir, from.source); err != nil {
 			return nil, err
 		}
 	}
-	return t, nil
+	t.drafts, err = draft.Scan(ctx, t.FS, t.Path)
+	if err != nil {
+		return nil, err
+	}
+	t.FS = t.drafts
+	err = repairInPasses(ctx, t, from, o.Search)
+	if err == nil {
+		err = t.replaceFiles(ctx, r.log, o.From)
+	}
+	err = errors.Join(err, t.saved.close())
+	if err == nil && t.saved.path != "" {
+		err = o.OnKept(Kept{Saved: t.saved.path})
+	}
+	for i := 0; err == nil && from != nil && i < len(from.left); i++ {
+		err = o.OnLeft(from.left[i])
+	}
+	return t, err
 }
 
 // maxPasses limits how often a run looks for more to do.
@@ -95,23 +96,7 @@ func repairInPasses(ctx context.Context, t *target, from *copier, search int64) 
 			return nil
 		}
 	}
-	return fmt.Errorf("repair: %s is still damaged after %d passes: the disk is unreliable", t.Path, maxPasses)
-}
-
-func (t *target) lock() (unlock func() error, err error) {
-	if t.dryRun {
-		return func() error { return nil }, nil
-	}
-	locked, err := t.FS.Lock(filepath.Join(t.Path, segment.LockName))
-	if errors.Is(err, vfs.ErrLocked) {
-		return nil, t.Explain(wal.ErrLocked)
-	}
-	if err != nil {
-		return nil, err
-	}
-	t.FS = locked
-	t.saved = savedFile{fsys: locked, dir: t.Path}
-	return locked.Close, nil
+	return errUnreliable(t.Path)
 }
 
 func (t *target) config() recovery.Config {
@@ -129,12 +114,28 @@ func (t *target) apply(ctx context.Context, r recovery.Repair) error {
 		save = func(string, int64, []byte) error { return nil } // the old file stays
 	}
 	onlyDraft := t.drafts.Has(r.Path) && filepath.Ext(r.Path) == segment.Ext && !isRename(r)
+	if err := t.markIfGuessed(ctx, r); err != nil {
+		return err
+	}
 	if !t.dryRun || onlyDraft {
 		if err := r.Apply(t.config(), save); err != nil {
 			return fmt.Errorf("repair: %s: %w", r, err)
 		}
 	}
 	return t.announce(c)
+}
+
+// markIfGuessed marks the log as restored before r replaces a lost FRONT. That FRONT may have had the mark of a copy, and only it
+// shows whether the newest segments are missing. A raft node must not go on by itself then.
+func (t *target) markIfGuessed(ctx context.Context, r recovery.Repair) error {
+	if t.dryRun || !r.Guessed || kind.ServerOf(t.FS, t.Path) != "" {
+		return nil
+	}
+	k := content.Log{Dir: t.Dir}.Kind(ctx, nil)
+	if k.OnCopy == kind.GoesBack && !t.Has(restoremark.Restored) {
+		return nil
+	}
+	return restoremark.Set(t.FS, t.Path)
 }
 
 // announce reports a change. For a draft, it does so when that replaces its file.
@@ -148,9 +149,14 @@ func (t *target) announce(c Change) error {
 	return nil
 }
 
-// report counts a change, and passes it to the caller of Run.
-func (t *target) report(c Change) error {
-	t.changes++
-	c.Done = !t.dryRun
-	return t.onChange(c)
+// report counts changes, and passes them to the caller of Run.
+func (t *target) report(changes ...Change) error {
+	for _, c := range changes {
+		t.changes++
+		c.Done = !t.dryRun
+		if err := t.onChange(c); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -1,41 +1,44 @@
-// Package repair repairs the directory of a log. A run has these steps:
+// Package repair repairs the directory of a log. A run is one loop, under the lock of the log:
 //
-//  1. It locks the log, and makes the repairs that lose nothing (lossless.go). With a copy of the log, it first
-//     takes the damaged groups from there (copy.go). [recovery.FindRepairs] finds all other repairs. Before a
-//     repair writes over bytes, these are durable in a file of their own (saved.go). A file with a bad sector is
-//     repaired as a draft, which then replaces it (sectors.go).
-//  2. It unlocks the log, and reports what is still lost (report.go). Or it gives up records, if the operator
-//     has named exactly those (giveup.go).
+//  1. It makes the repairs that lose nothing (lossless.go), with the bytes of a copy if there is one (copy.go). Before it writes
+//     over bytes, these are durable in a file of their own (saved.go). A file with a bad sector is repaired as a draft,
+//     which then replaces it (sectors.go).
+//  2. Package verify judges the log, and lists the choices.
+//  3. If the operator has agreed to one, the run takes it (giveup.go), and begins again.
 //
-// A crash in step 1 leaves nothing worse than before, and another run finds what is left to do.
+// So no step decides whether the run has succeeded: the result is always the last judgement. A stop in step 1 leaves nothing
+// worse than before. Package stage makes step 3 safe.
 package repair
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
-	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/stage"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
-	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/unfinished"
+	"github.com/tidemark/tidemark/segment"
 )
 
 // Options are the flags of "walctl repair".
 type Options struct {
-	DryRun bool   // change nothing, and take no lock
-	From   string // the directory of a copy of the log; "": there is none
-	Search int64  // look for a flipped bit in records of up to so many bytes
+	DryRun  bool           // change nothing, and take no lock
+	From    string         // the directory of a copy of the log; "": there is none
+	Search  int64          // look for a flipped bit in records of up to so many bytes
+	Consent verify.Consent // zero: give up nothing
 
-	AcceptLoss        string // the records to give up, as a [verify.Range]. Without the next two: those in bad sectors
-	ReuseLSNs         bool   // with AcceptLoss: new records get the lost LSNs
-	DropAll           bool   // with AcceptLoss: the log is empty, and goes on after the lost LSNs
-	Stream            string // with AcceptLoss: the records are those of the machine on this stream
-	AcceptLostChanges bool   // a set goes on without the changes that it has lost
+	Command  []string // the words of the command line
+	Progress progress.Display
 
-	// Both must be set. An error ends the run.
+	// All must be set. An error ends the run.
 	OnChange func(Change) error // after each repair
-	OnLeft   func(Left) error   // after all repairs, for each file that the copy could not repair
+	OnLeft   func(Left) error   // for each file that the copy could not repair
+	OnKept   func(Kept) error   // after a run has kept old bytes or files
 }
 
 // Change is one repair.
@@ -56,143 +59,127 @@ type Left struct {
 	Why    string   `json:"why" doc:"why COPY does not help"`
 }
 
-// Result is the state of the log after a run.
+// Kept says where the log's earlier bytes are.
+type Kept struct {
+	_     struct{}       `doc:"what repair has kept"`
+	Saved string         `json:"saved,omitempty" doc:"file with the bytes that were written over"`
+	Aside string         `json:"aside,omitempty" doc:"directory with the files that were replaced"`
+	Taken *verify.Choice `json:"taken,omitempty" doc:"the choice that repair has taken"`
+}
+
+// Result is the last judgement of a run.
 type Result struct {
-	_       struct{} `doc:"the result, last"`
-	Whole   bool     `json:"whole" doc:"Open succeeds, and every record can be read"`
-	Summary string   `json:"result" doc:"the result in a sentence"`
-	Loss    string   `json:"loss,omitempty" doc:"the range for -accept-loss"`
-	Saved   string   `json:"saved,omitempty" doc:"file with the bytes that were written over"`
+	*verify.Result
+	Choices []verify.Choice // those to offer
+}
 
-	Advice   []string `json:"-"` // for people
-	Accepted bool     `json:"-"` // the log is not whole, but opens again without its lost changes or its bad sectors
-	ReadErr  bool     `json:"-"` // bad sectors are left
-
-	opens bool // the log is damaged, and its owner starts
+// repairer is one run.
+type repairer struct {
+	log   content.Log
+	opts  Options
+	stage *stage.Stage // nil in a dry run
 }
 
 // Run repairs the log. Damage that stays is in the result, and is no error.
-func Run(ctx context.Context, log content.Log, o Options) (Result, error) {
-	if err := o.check(); err != nil {
+func Run(ctx context.Context, log content.Log, o Options) (_ Result, err error) {
+	r := &repairer{log: log, opts: o}
+	var mark *unfinished.Error
+	_, err = log.Survey() // the lock would add a file to a directory without a log
+	switch {
+	case errors.As(err, &mark) && !r.mayUndo(mark.Mark), errors.Is(err, segment.ErrCorrupt):
+		return r.onlyJudge(ctx)
+	case err != nil && mark == nil:
 		return Result{}, err
+	case o.DryRun:
+		return r.loop(ctx)
 	}
-	s, err := log.Examine()
+	r.stage, err = stage.Lock(log.Dir, o.Command)
 	if err != nil {
 		return Result{}, err
 	}
-	r := &repairer{log: log, opts: o, isSet: log.IsSet(ctx, s.Plan)}
-	r.cfg = recovery.Config{FS: log.FS, Dir: log.Path, Full: true, Live: o.DryRun}
-	if err := r.checkSetOptions(); err != nil {
+	defer func() { err = errors.Join(err, r.stage.Close()) }()
+	if err := r.stage.Cancel(); err != nil {
 		return Result{}, err
 	}
-	if o.From != "" {
-		if err := checkCopy(s, logdir.Dir{FS: log.FS, Path: o.From}); err != nil {
-			return Result{}, err
-		}
-	}
-	done, err := r.repairLocked(ctx)
+	return r.loop(ctx)
+}
+
+// onlyJudge is for a directory that repair must not touch: it has unfinished work of another command, or may have no log at all.
+func (r *repairer) onlyJudge(ctx context.Context) (Result, error) {
+	v, err := verify.Run(ctx, r.log, verify.Options{})
 	if err != nil {
 		return Result{}, err
 	}
-	if err := r.checkKeys(); err != nil {
-		return Result{}, err
-	}
-	result, err := r.conclude(ctx, done)
-	result.Saved = done.saved.path
-	return result, err
+	choices, err := v.Choices(ctx, nil, "")
+	return Result{v, verify.Offered(choices)}, err
 }
 
-// conclude is step 2 of a run.
-func (r *repairer) conclude(ctx context.Context, done *target) (Result, error) {
-	o, sectors := r.opts, done.sectors
-	ends := o.AcceptLoss != "" && !o.keepsLater()
-	resumes := o.keepsLater() && !sectors.found
-	switch {
-	case (ends && o.Stream == "" || o.AcceptLostChanges) && !sectors.found && r.lacksOnlyMark():
-		if err := r.log.MarkRestored(); err != nil {
+// mayUndo reports whether this run may undo unfinished work. Without a consent, it must not cancel what the operator has chosen.
+func (r *repairer) mayUndo(mark unfinished.Mark) bool {
+	return mark.Replaces && !r.opts.DryRun && (mark.Choice == "" || r.opts.Consent.Step != "")
+}
+
+func (r *repairer) loop(ctx context.Context) (Result, error) {
+	for range maxPasses {
+		t, err := r.repairLossless(ctx)
+		if err != nil {
 			return Result{}, err
 		}
-		ends = false
-	case sectors.left != nil:
-		return *sectors.left, nil
-	case sectors.replaced && o.DryRun:
-		return Result{Summary: "a file has a bad sector; run repair without -n, which replaces the file", ReadErr: true}, nil
-	case ends && o.Stream == "":
-		return r.giveUp(ctx)
-	case sectors.givenUp != nil, resumes:
-		if err := r.goOn(ctx, sectors.restored || resumes); err != nil {
+		if t.sectors != nil && t.sectors.IsHarmless() && !t.dryRun {
+			if err := r.dropHarmless(t); err != nil {
+				return Result{}, err
+			}
+			continue
+		}
+		v, err := verify.Run(ctx, r.log, verify.Options{Progress: r.opts.Progress})
+		if err != nil {
 			return Result{}, err
 		}
-	}
-	switch {
-	case ends:
-		return r.giveUpInStream()
-	case sectors.replaced, resumes:
-		return r.reportReplaced(ctx, done)
-	}
-	return r.report(ctx, done.changes)
-}
-
-// repairer is a log, and what the operator wants done about its losses. It does not hold the lock.
-type repairer struct {
-	log   content.Log
-	isSet bool
-	opts  Options
-	cfg   recovery.Config
-}
-
-var (
-	errNeedsEither = errors.New("repair: -accept-loss needs either -reuse-lsns or -drop-all: see \"walctl help repair\"")
-	errFromAlone   = errors.New("repair: run -from alone first, and accept a loss only if one is left")
-)
-
-// keepsLater reports whether the operator gives up bad sectors, and no records after them.
-func (o Options) keepsLater() bool { return o.AcceptLoss != "" && !o.ReuseLSNs && !o.DropAll }
-
-// checkWithoutSectors refuses the options that are only for a log with bad sectors.
-func (r *repairer) checkWithoutSectors() error {
-	switch o := r.opts; {
-	case o.keepsLater() && r.isInterrupted():
-		return nil
-	case o.keepsLater():
-		return errNeedsEither
-	case o.From != "" && o.AcceptLoss != "":
-		return errFromAlone
-	}
-	return nil
-}
-
-func (o Options) check() error {
-	switch {
-	case o.AcceptLoss == "" && (o.ReuseLSNs || o.DropAll):
-		return errors.New("repair: -reuse-lsns and -drop-all need -accept-loss")
-	case o.ReuseLSNs && o.DropAll:
-		return errNeedsEither
-	case o.AcceptLoss != "" && o.DryRun:
-		return errors.New("repair: -n and -accept-loss exclude each other")
-	case o.From != "" && o.AcceptLostChanges:
-		return errFromAlone
-	case o.AcceptLostChanges && o.DryRun:
-		return errors.New("repair: -n and -accept-lost-changes exclude each other")
-	}
-	return nil
-}
-
-// checkSetOptions refuses the options that are not for this kind of log.
-func (r *repairer) checkSetOptions() error {
-	o := r.opts
-	switch {
-	case o.Stream != "" && (!r.isSet || !o.ReuseLSNs):
-		return errors.New("repair: -stream is for a state machine in a set of streams, and needs -accept-loss with -reuse-lsns")
-	case r.isSet && o.AcceptLoss != "" && !o.keepsLater() && o.Stream == "":
-		harm := "would end its log at the damage. That undoes all later truncations and appends of all streams"
-		if o.DropAll {
-			harm = "with -drop-all would delete all streams, and the set would not open"
+		if t.dryRun && t.changes > 0 { // the repairs may make each loss smaller
+			return Result{v, v.FirstChoices()}, nil
 		}
-		return fmt.Errorf("repair: %s is a set of streams, and -accept-loss %s. Instead: %s",
-			r.log.Path, harm, verify.RescueSteps(r.log))
-	case !r.isSet && o.AcceptLostChanges:
-		return fmt.Errorf("repair: -accept-lost-changes is for a set of streams, and %s has a plain log", r.log.Path)
+		choices, err := v.Choices(ctx, t.sectors, r.opts.From)
+		if err != nil {
+			return Result{}, err
+		}
+		chosen, err := r.choose(choices)
+		if chosen == nil {
+			return Result{v, verify.Offered(choices)}, err
+		}
+		if err := r.take(ctx, t, v, chosen); err != nil {
+			return Result{}, err
+		}
+		r.opts.Consent = verify.Consent{}
+		r.opts.From = "" // the log may have a new id
 	}
-	return nil
+	return Result{}, errUnreliable(r.log.Path)
+}
+
+// choose returns the choice to which the operator has agreed. It is nil if there is no consent, or an earlier run has taken it.
+func (r *repairer) choose(choices []verify.Choice) (*verify.Choice, error) {
+	consent := r.opts.Consent
+	if consent.Step == "" {
+		return nil, nil
+	}
+	at := slices.IndexFunc(choices, func(c verify.Choice) bool {
+		return c.Consent.Step == consent.Step && c.Consent.Stream == consent.Stream
+	})
+	why := errors.New("the log has lost nothing that this step would give up")
+	switch {
+	case at < 0:
+	case choices[at].Refusal != nil:
+		why = choices[at].Refusal
+	case choices[at].Consent != consent:
+		why = fmt.Errorf("it would give up %s", choices[at].Consent.Loss)
+	default:
+		return &choices[at], nil
+	}
+	if r.stage.LastChoice() == consent.String() {
+		return nil, r.opts.OnKept(Kept{})
+	}
+	return nil, fmt.Errorf("repair: no record was given up with %s: %v. To see the choices: %s", consent, why, human.ShellCommand(r.log.Command("repair")))
+}
+
+func errUnreliable(dir string) error {
+	return fmt.Errorf("repair: %s is still damaged after %d passes: the disk is unreliable", dir, maxPasses)
 }

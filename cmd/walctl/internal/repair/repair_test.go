@@ -2,13 +2,16 @@ package repair
 
 import (
 	"encoding/json"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logtest"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -17,7 +20,13 @@ type outcome struct {
 	Result
 	changes []Change
 	left    []Left
+	saved   string
 	err     error
+}
+
+func (o outcome) isSound() bool {
+	verdict, _ := o.Verdict()
+	return verdict == verify.Sound
 }
 
 func run(t *testing.T, disk logtest.Disk, o Options) (got outcome) {
@@ -29,8 +38,14 @@ func run(t *testing.T, disk logtest.Disk, o Options) (got outcome) {
 		got.left = append(got.left, l)
 		return nil
 	}
+	o.OnKept = func(k Kept) error {
+		got.saved = k.Saved
+		return nil
+	}
 	o.Search = 64
-	got.Result, got.err = Run(t.Context(), content.Log{Dir: logdir.Dir{FS: disk, Path: logtest.Dir}}, o)
+	keys, err := keyring.Open("")
+	require.NoError(t, err)
+	got.Result, got.err = Run(t.Context(), content.Log{Dir: logdir.Dir{FS: disk, Path: logtest.Dir}, Keys: keys}, o)
 	return got
 }
 
@@ -38,10 +53,10 @@ func TestFlippedBitIsRepairedAndTheOldByteSaved(t *testing.T) {
 	disk := logtest.ThreeSegments(t)
 	disk.FlipBit(4)
 	got := run(t, disk, Options{})
-	require.True(t, got.Whole, got)
+	require.True(t, got.isSound(), got)
 	require.Equal(t, "1 2 3 4 5 6", disk.Records(logtest.Dir))
 	var saved savedBytes
-	require.NoError(t, json.Unmarshal(disk.Bytes(got.Saved), &saved))
+	require.NoError(t, json.Unmarshal(disk.Bytes(got.saved), &saved))
 	require.Equal(t, savedBytes{segment.Name(2), got.changes[0].Offset, []byte("s")}, saved)
 }
 
@@ -53,7 +68,7 @@ func TestDryRunNamesEachDamageOnceAndChangesNothing(t *testing.T) {
 	for _, from := range []string{"", "copy"} {
 		got := run(t, disk, Options{DryRun: true, From: from})
 		require.Len(t, got.changes, 1)
-		require.False(t, got.changes[0].Done || got.Whole)
+		require.False(t, got.changes[0].Done || got.isSound())
 		require.Equal(t, before, disk.Hash())
 	}
 }
@@ -63,7 +78,7 @@ func TestSegmentFromTheCopyLeadsToTheOneBeforeIt(t *testing.T) {
 	disk.CopyTo("copy")
 	disk.RemoveSegment(1)
 	disk.RemoveSegment(2)
-	require.True(t, run(t, disk, Options{From: "copy"}).Whole)
+	require.True(t, run(t, disk, Options{From: "copy"}).isSound())
 	require.Equal(t, "1 2 3 4 5 6", disk.Records(logtest.Dir))
 }
 
@@ -80,8 +95,9 @@ func TestDamageThatTheCopyHasTooIsLeft(t *testing.T) {
 func TestOnlyTheReportedRangeIsGivenUp(t *testing.T) {
 	disk := logtest.ThreeSegments(t)
 	disk.Spoil(4)
-	require.Equal(t, "4-6", run(t, disk, Options{}).Loss)
-	require.ErrorContains(t, run(t, disk, Options{AcceptLoss: "4-5", ReuseLSNs: true}).err, "no record was given up")
-	require.True(t, run(t, disk, Options{AcceptLoss: "4-6", ReuseLSNs: true}).Whole)
+	end := verify.Consent{Step: verify.ReuseLSNs, Loss: "4-6"}
+	require.True(t, slices.ContainsFunc(run(t, disk, Options{}).Choices, func(c verify.Choice) bool { return c.Consent == end }))
+	require.ErrorContains(t, run(t, disk, Options{Consent: verify.Consent{Step: end.Step, Loss: "4-5"}}).err, "no record was given up")
+	require.True(t, run(t, disk, Options{Consent: end}).isSound())
 	require.Equal(t, "1 2 3", disk.Records(logtest.Dir))
 }

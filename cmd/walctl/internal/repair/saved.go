@@ -7,11 +7,9 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/internal/vfs"
 )
-
-// SavedPrefix begins the name of a file with the bytes that a repair has written over.
-const SavedPrefix = ".repaired-"
 
 // savedFile is the file with the bytes that repair writes over. It is made when there are any.
 type savedFile struct {
@@ -33,7 +31,7 @@ type savedBytes struct {
 // clock of Windows stands still for milliseconds.
 func (s *savedFile) create() error {
 	for at := time.Now().UTC(); ; at = at.Add(time.Nanosecond) {
-		path := filepath.Join(s.dir, SavedPrefix+at.Format("20060102T150405.000000000"))
+		path := filepath.Join(s.dir, logdir.SavedPrefix+at.Format("20060102T150405.000000000"))
 		file, err := s.fsys.Create(path)
 		if errors.Is(err, fs.ErrExist) {
 			continue

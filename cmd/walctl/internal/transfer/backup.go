@@ -12,7 +12,6 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
-	"github.com/tidemark/tidemark/cmd/walctl/internal/repair"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/format/holdmark"
 	"github.com/tidemark/tidemark/internal/format/kind"
@@ -132,7 +131,8 @@ func (b *backup) nameLeftOut(last segment.LSN, meta []byte) {
 	for _, name := range plan.Report.Strays {
 		isMark := kind.IsGuard(name) || holdmark.IsName(name) || restoremark.IsName(name)
 		isSnapshot := isNode && raftfile.IsName(strings.TrimSuffix(name, segment.TempExt))
-		if isSnapshot || isMark || name == "lost+found" || strings.HasPrefix(name, repair.SavedPrefix) {
+		isKept := strings.HasPrefix(name, logdir.SavedPrefix) || strings.HasPrefix(name, logdir.AsidePrefix)
+		if isSnapshot || isMark || name == "lost+found" || isKept {
 			continue
 		}
 		b.warn("%s is not part of the log, and was not copied", filepath.Join(b.log.Path, name))
@@ -178,5 +178,5 @@ func (b *backup) explain(err error) error {
 	if out, aerr := b.log.FS.Abs(b.out); aerr == nil && filepath.Dir(damage.Path) == out {
 		return fmt.Errorf("backup: the earlier backup in %s is damaged: move it away, and try again: %w", b.out, err)
 	}
-	return fmt.Errorf("backup: the log in %s is damaged: \"walctl recover\" saves all records that can be read: %w", b.log.Path, err)
+	return fmt.Errorf("backup: the log in %s is damaged: see \"walctl verify\": %w", b.log.Path, err)
 }

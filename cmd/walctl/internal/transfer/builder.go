@@ -4,8 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"path/filepath"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -14,7 +17,7 @@ import (
 // builder appends records and metas to a new log, as they were stored and in their batches. The log exists only
 // after begin, since its first LSN is not known before the first record.
 type builder struct {
-	stage       *staging
+	dir         logdir.Dir
 	segmentSize int64
 
 	log       *wal.Log // nil before begin
@@ -35,9 +38,9 @@ func (b *builder) begin(next segment.LSN) (err error) {
 	if b.log != nil {
 		return nil
 	}
-	o := wal.Options{FS: stagingFS{b.stage.fsys, b.stage}, FirstLSN: next, SegmentSize: b.segmentSize,
+	o := wal.Options{FS: b.dir.FS, FirstLSN: next, SegmentSize: b.segmentSize,
 		MaxRecordSize: segment.MaxData, Sync: wal.SyncNone, Codec: keyring.AsStored}
-	b.log, err = wal.Open(b.stage.temp, &o)
+	b.log, err = wal.Open(b.dir.Path, &o)
 	if err != nil || b.firstMeta == nil {
 		return err
 	}
@@ -106,5 +109,21 @@ func (b *builder) finish(err error) error {
 	if err != nil || b.codecs == 0 {
 		return err
 	}
-	return b.stage.declare(b.codecs, b.key)
+	return b.declare()
+}
+
+// declare notes in FRONT of the closed log how its records are stored.
+func (b *builder) declare() error {
+	path := filepath.Join(b.dir.Path, segment.FrontName)
+	file, err := b.dir.FS.Open(path, vfs.ReadWrite)
+	if err != nil {
+		return err
+	}
+	front, _, err := segment.ReadFront(file, path)
+	if to := front; err == nil {
+		to.Codecs = b.codecs
+		to.Key = b.key
+		err = front.Update(file, to)
+	}
+	return errors.Join(err, file.Sync(), file.Close())
 }

@@ -235,7 +235,7 @@ func (s *saver) write(p recovery.Piece) error {
 		if p.Last != recovery.Unknown {
 			s.saved.Next = p.Last + 1
 		}
-		p.Why = errors.New(words.Plain(p.Why))
+		p.Why = errors.New(p.Why.Error())
 	}
 	s.began = true
 	return s.stream.Write(p)

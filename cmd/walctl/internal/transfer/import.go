@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"sync"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/stage"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stream"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/format/kind"
@@ -52,9 +55,9 @@ type Imported struct {
 	HasLost bool       `json:"-"`
 }
 
-// Import makes a new log in dir from the stream at path. dir must be missing or empty. The log is durable when
+// Import makes a new log in the target from the stream at path. The log is durable when
 // Import returns nil. If it cannot complete the log, it leaves none.
-func Import(ctx context.Context, path string, dir logdir.Dir, o ImportOptions) (Imported, error) {
+func Import(ctx context.Context, path string, to stage.Target, o ImportOptions) (Imported, error) {
 	if err := o.check(); err != nil {
 		return Imported{}, err
 	}
@@ -69,23 +72,30 @@ func Import(ctx context.Context, path string, dir logdir.Dir, o ImportOptions) (
 	if err != nil {
 		return Imported{}, fmt.Errorf("%s: %w", path, err)
 	}
-	stage, err := openStaging(ctx, dir.FS, dir.Path)
+	i := &importer{ctx: ctx, opts: o, kind: kind.Plain}
+	_, err = to.Fill(func(w *stage.Workshop) error { return i.makeLog(r, w.Dir) })
 	if err != nil {
-		return Imported{}, err
+		return Imported{}, fmt.Errorf("import of %s: %w", path, err)
 	}
-	i := &importer{ctx: ctx, opts: o, kind: kind.Plain, out: builder{stage: stage, segmentSize: o.SegmentSize}}
-	err = i.makeLog(r, stage)
-	if err == nil {
-		err = i.mark(stage.log())
-	}
-	err = stage.finish(err)
-	if err == nil {
-		err = i.kind.Guard(dir.FS, dir.Path)
-	}
+	return i.result(to.Path, r.Next()), nil
+}
+
+// Rebuild makes a new log in dir of all that can be read of log. It is [Recover] and [Import] without a file between them.
+func Rebuild(ctx context.Context, log content.Log, dir logdir.Dir, o ImportOptions, show progress.Display) error {
+	in, out := io.Pipe()
+	var saving sync.WaitGroup
+	defer saving.Wait()
+	defer in.Close()
+	saving.Go(func() {
+		_, err := Recover(ctx, log, stream.NewWriter(out, false), show)
+		out.CloseWithError(err)
+	})
+	r, err := stream.NewReader(in)
 	if err != nil {
-		return Imported{}, fmt.Errorf("%s: %w", path, err)
+		return err
 	}
-	return i.result(dir.Path, r.Next()), nil
+	i := &importer{ctx: ctx, opts: o, kind: kind.Plain}
+	return i.makeLog(r, dir)
 }
 
 func (o ImportOptions) check() error {
@@ -102,25 +112,31 @@ func (o ImportOptions) check() error {
 	return nil
 }
 
-// makeLog makes the log in stage, and checks that its program can start with it.
-func (i *importer) makeLog(r *stream.Reader, stage *staging) error {
-	if err := stage.fsys.Mkdir(stage.temp); err != nil {
-		return err
-	}
-	snapshot := &importedSnapshot{stage: stage, open: i.opts.Open}
+// makeLog makes the log in dir, and marks it.
+func (i *importer) makeLog(r *stream.Reader, dir logdir.Dir) error {
+	i.out = builder{dir: dir, segmentSize: i.opts.SegmentSize}
+	snapshot := &importedSnapshot{dir: dir, open: i.opts.Open}
 	defer snapshot.close()
 	if i.opts.Snapshot == "" && !i.opts.RecordsOnly {
 		r.Snapshot = snapshot
 	}
 	err := i.fill(r)
 	err = i.out.finish(err)
-	if err != nil || i.opts.RecordsOnly {
+	if err == nil && !i.opts.RecordsOnly {
+		err = i.complete(snapshot)
+	}
+	if err != nil {
 		return err
 	}
+	return i.mark(dir)
+}
+
+// complete checks that the program can start with the new log and its snapshot.
+func (i *importer) complete(snapshot *importedSnapshot) error {
 	log := i.out.log
 	if err := i.kind.Check(log.Meta(), log.FirstLSN(), log.LastLSN()); err != nil && !i.kind.HasStreams { // verify lists a set's losses
-		return fmt.Errorf("the new log would have %s, and %w. %s. %s",
-			words.Span(log.FirstLSN(), log.LastLSN()), err, i.kind.Restore, recordsOnlyAdvice)
+		return fmt.Errorf("the new log would have %s, and %w. Restore a backup or an archive. %s",
+			words.Span(log.FirstLSN(), log.LastLSN()), err, recordsOnlyAdvice)
 	}
 	return snapshot.complete(log, i.opts.Snapshot)
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"path/filepath"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/internal/format/raftfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
@@ -15,8 +16,8 @@ import (
 
 // importedSnapshot is the snapshot file that import writes. It is created with its first bytes.
 type importedSnapshot struct {
-	stage *staging
-	open  func(path string) (io.ReadCloser, int64, error)
+	dir  logdir.Dir
+	open func(path string) (io.ReadCloser, int64, error)
 
 	file vfs.File
 	size int64
@@ -28,7 +29,7 @@ const importedName = ".snapshot"
 // Write implements [io.Writer].
 func (s *importedSnapshot) Write(p []byte) (n int, err error) {
 	if s.file == nil {
-		s.file, err = s.stage.create(filepath.Join(s.stage.temp, importedName))
+		s.file, err = s.dir.FS.Create(filepath.Join(s.dir.Path, importedName))
 		if err != nil {
 			return 0, err
 		}
@@ -65,7 +66,7 @@ func (s *importedSnapshot) complete(log *wal.Log, from string) error {
 	if err := errors.Join(s.file.Sync(), s.close()); err != nil {
 		return err
 	}
-	return s.stage.fsys.RenameNew(filepath.Join(s.stage.temp, importedName), filepath.Join(s.stage.temp, name))
+	return s.dir.FS.RenameNew(filepath.Join(s.dir.Path, importedName), filepath.Join(s.dir.Path, name))
 }
 
 // copy writes the file at path, unless that is empty.

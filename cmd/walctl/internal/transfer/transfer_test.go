@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logtest"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/stage"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stream"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/segment"
@@ -33,7 +34,7 @@ func importNew(t *testing.T, disk logtest.Disk, in []byte, o ImportOptions) (Imp
 	o.To = cmp.Or(o.To, NoEnd)
 	o.SegmentSize = 8 << 10
 	o.Open = func(string) (io.ReadCloser, int64, error) { return io.NopCloser(bytes.NewReader(in)), 0, nil }
-	return Import(t.Context(), "in", logdir.Dir{FS: disk, Path: "new"}, o)
+	return Import(t.Context(), "in", stage.Target{Dir: logdir.Dir{FS: disk, Path: "new"}, Command: []string{"import"}}, o)
 }
 
 func TestImportOfAnExportIsTheSameLog(t *testing.T) {

@@ -5,37 +5,41 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal"
 )
 
-// This file finds out what damage has cost, and what each remedy would leave. advice.go chooses among the remedies.
+// This file finds out what damage has cost, and what each remedy would leave. giveup.go makes choices of that.
 
 // Loss is what is left of a damaged log.
 type Loss struct {
 	Kind        *kind.Kind
-	Range       Range // the records that a point-in-time recovery would give up
-	AllReadable bool  // every record can be read, so none needs to be given up
+	Range       Span // the records that a point-in-time recovery would give up
+	AllReadable bool // every record can be read, so none needs to be given up
 
-	log   content.Log
-	found readable
-	start *recovery.Plan // how the owner's wal.Open finds the log
-	ended *recovery.Plan // of the point-in-time recovery
-
-	// If drafts stand for files with bad sectors.
-	outlook *outlook // of the owner, with the files themselves
-	readErr error    // of its Open then; may be nil
-	from    string   // the copy that has filled parts of the drafts; "": none
+	log    content.Log
+	found  readable
+	hidden spans          // whole records that the owner cannot read; only from [Loss.findHidden]
+	start  *recovery.Plan // how the owner's wal.Open finds the log
+	ended  *recovery.Plan // of the point-in-time recovery
 }
 
 // readable sums up what a Rescue has found.
 type readable struct {
 	any        bool        // there is something, or something is lost
 	next       segment.LSN // the LSN after the last record; 0: there is none
-	lost       int         // gaps with records
+	first      segment.LSN // of the first record or gap
+	records    spans       // that can be read
+	missing    spans       // that cannot
+	lastGap    segment.LSN // the highest LSN at or in any gap; 0: there is none
+	damaged    []string    // the files with gaps that no bad sector explains
 	lastLost   segment.LSN // 0: no record is lost
 	endUnknown bool        // nothing says how many records are missing at the end
 
@@ -43,46 +47,14 @@ type readable struct {
 	metaLost bool           // a gap follows it, and may have had a newer one
 	gapPath  string         // the file of the last gap
 	hasHead  bool           // the start of a segment was read, which repeats any meta
-
-	hidden hidden
-}
-
-// hidden finds the whole records that an open log may be unable to read. A damaged start of a segment hides the
-// records of that segment, and where the one before it ends.
-type hidden struct {
-	first, last segment.LSN // of all such records; 0: there are none
-
-	path      string      // the file of the last record
-	fileFirst segment.LSN // its first record
-	headless  string      // the last file whose start is damaged
-}
-
-func (h *hidden) add(p recovery.Piece, next segment.LSN) {
-	switch {
-	case p.Kind == recovery.PieceGap && p.Offset <= segment.HeaderSize:
-		h.headless = p.Path
-		if h.path != "" {
-			h.hide(h.fileFirst, next-1)
-		}
-	case p.Kind == recovery.PieceRecord && p.Path != h.path:
-		h.path = p.Path
-		h.fileFirst = p.LSN
-	}
-	if p.Kind == recovery.PieceRecord && p.Path == h.headless {
-		h.hide(h.fileFirst, p.LSN)
-	}
-}
-
-func (h *hidden) hide(first, last segment.LSN) {
-	h.first = cmp.Or(h.first, first)
-	h.last = last
 }
 
 func (r *readable) add(p recovery.Piece) {
 	r.any = true
-	r.hidden.add(p, r.next)
+	r.first = cmp.Or(r.first, p.LSN)
 	switch p.Kind {
 	case recovery.PieceRecord:
+		r.records = r.records.plus(p.LSN, p.LSN)
 		r.next = p.LSN + 1
 		r.hasHead = r.hasHead || p.Path != r.gapPath
 		r.metaLost = r.metaLost && p.Path == r.gapPath
@@ -98,8 +70,12 @@ func (r *readable) add(p recovery.Piece) {
 func (r *readable) addGap(p recovery.Piece) {
 	r.gapPath = p.Path
 	r.metaLost = true
+	r.lastGap = max(p.LSN, p.Last)
+	if !errors.Is(p.Why, segment.ErrUnreadable) {
+		r.damaged = append(r.damaged, p.Path)
+	}
 	if p.Last >= p.LSN {
-		r.lost++
+		r.missing = r.missing.plus(max(p.LSN, 1), p.Last)
 		r.lastLost = p.Last
 		r.endUnknown = r.endUnknown || p.Last == recovery.Unknown
 	}
@@ -107,7 +83,7 @@ func (r *readable) addGap(p recovery.Piece) {
 
 // isAll reports whether these are all records of the log.
 func (r *readable) isAll(front segment.Front, expect segment.LSN) bool {
-	return r.lost == 0 && r.next > expect && r.next >= front.First
+	return r.missing == nil && r.next > expect && r.next >= front.First
 }
 
 func (r *readable) hasMeta() bool { return r.meta.Kind == recovery.PieceMeta }
@@ -115,16 +91,23 @@ func (r *readable) hasMeta() bool { return r.meta.Kind == recovery.PieceMeta }
 // mayLackMeta reports whether the log has metas, and damage may hide the newest one.
 func (r *readable) mayLackMeta() bool { return r.hasMeta() && r.metaLost }
 
-// FindLoss reads all that is left of a damaged log.
-func FindLoss(ctx context.Context, log content.Log, cfg recovery.Config) (Loss, error) {
-	var found readable
+// findLoss reads all that is left of a damaged log.
+func findLoss(ctx context.Context, log content.Log, cfg recovery.Config) (Loss, error) {
+	found, err := findReadable(ctx, cfg)
+	if err != nil {
+		return Loss{}, err
+	}
+	return lossOf(ctx, log, cfg, found)
+}
+
+func findReadable(ctx context.Context, cfg recovery.Config) (found readable, err error) {
 	for p, err := range recovery.Rescue(cfg) {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
-			return Loss{}, err
+			return found, err
 		}
 		found.add(p)
 	}
-	return lossOf(ctx, log, cfg, found)
+	return found, nil
 }
 
 // lossOf examines the log as its owner does, and as a point-in-time recovery does. found is what Rescue finds.
@@ -144,25 +127,88 @@ func lossOf(ctx context.Context, log content.Log, cfg recovery.Config, found rea
 	}
 	report := l.ended.Report
 	l.AllReadable = found.isAll(l.ended.Front, cfg.ExpectLSN)
-	l.Range = Range{cmp.Or(report.LostFrom, report.Last+1), report.LostTo}
+	l.Range = Span{First: cmp.Or(report.LostFrom, report.Last+1), Last: report.LostTo}
 	if l.Range.Last < l.Range.First || found.endUnknown {
 		l.Range.Last = recovery.Unknown
 	}
 	return l, nil
 }
 
-// Summary says in a sentence what is left after a repair.
-func (l Loss) Summary() string {
-	switch {
-	case !l.AllReadable:
-		return "durable records are lost"
-	case l.found.mayLackMeta():
-		return lostMetaSummary
+// findHidden finds the whole records that the owner's open log cannot read.
+func (l *Loss) findHidden(ctx context.Context, cfg recovery.Config) {
+	o := wal.Options{FS: cfg.FS, ReadOnly: true, Codec: keyring.AsStored, PassDamage: l.Kind.OnDamage == kind.Passes || l.start.Refusal() != nil}
+	owner.Grant(&o, owner.Tool)
+	log, err := wal.Open(cfg.Dir, &o)
+	if err != nil { // then the owner reads nothing at all
+		return
 	}
-	return "the log is still damaged, although every record can be read"
+	defer log.Close() // it was only read
+	l.hidden = hiddenIn(ctx, log, l.found.records)
 }
 
-const lostMetaSummary = "the log is damaged, and its newest meta may be lost"
+// unread returns the records that the owner cannot read.
+func (l Loss) unread() spans { return joined(slices.Concat(l.found.missing, l.hidden)) }
+
+// hiddenIn returns those of the whole records that log cannot read. A damaged start of a segment hides the records of
+// that segment, and where the one before it ends.
+func hiddenIn(ctx context.Context, log *wal.Log, whole spans) (hidden spans) {
+	var buf []byte
+	var err error
+	for _, span := range whole {
+		for lsn := span.First; lsn <= span.Last && ctx.Err() == nil; lsn++ {
+			buf, err = log.Read(lsn, buf[:0])
+			if errors.Is(err, segment.ErrCorrupt) {
+				hidden = hidden.plus(lsn, lsn)
+			}
+		}
+	}
+	return hidden
+}
+
+// Outlook says whether the owner starts with the log as it is.
+type Outlook string
+
+// The outlooks.
+const (
+	Refuses  Outlook = "no"
+	MayStart Outlook = "maybe" // that depends on files outside of the log, or on what walctl cannot read
+	Starts   Outlook = "yes"
+)
+
+// startOfOwner returns the outlook if the owner can read all records that found has.
+func (l Loss) startOfOwner() Outlook {
+	policy := l.Kind.OnDamage
+	oldest := l.Kind.Oldest(l.newestMeta())
+	switch {
+	case policy == kind.Salvages:
+		return MayStart
+	case l.start.Refusal() != nil, policy == kind.Refuses:
+		return Refuses
+	case policy == kind.Opens, policy == kind.Passes:
+		return Starts
+	case oldest == 0:
+		return MayStart
+	case l.found.lastLost < oldest:
+		return Starts
+	}
+	return Refuses
+}
+
+// startBesideDamage is startOfOwner for a log in which damage may also hide whole records, or stop a replay.
+func (l Loss) startBesideDamage() Outlook {
+	outlook := l.startOfOwner()
+	oldest := l.Kind.Oldest(l.newestMeta())
+	mayMeetIt := l.Kind.OnDamage == kind.Replays && (l.found.lastGap >= oldest || l.hidden != nil && l.hidden[len(l.hidden)-1].Last >= oldest)
+	if l.Kind.OnDamage == kind.Refuses && l.start.Refusal() == nil { // it reads only the records that it still needs
+		return MayStart
+	}
+	if outlook != Refuses && (mayMeetIt || l.isOwnerHidden() || l.Kind.HasStreams) {
+		return MayStart
+	}
+	return outlook
+}
+
+func (l Loss) isEncrypted() bool { return l.ended.Front.Codecs&segment.CodecEncrypted != 0 }
 
 // isOwnerUnknown reports whether the damage may have taken all metas, and with them the name of the log's owner.
 func (l Loss) isOwnerUnknown() bool {
@@ -184,18 +230,18 @@ func (l Loss) importRefusal(first segment.LSN) error {
 	return l.log.OwnerWouldRefuse(l.Kind, l.newestMeta(), first, last)
 }
 
-// EndRefusal returns why the log must not end before the damage, or nil.
-func (l Loss) EndRefusal() error { return l.refusal(l.ended.Report.First, l.ended.Report.Last) }
-
-// DropAllRefusal is EndRefusal for a log that has no record left, and goes on after the range.
-func (l Loss) DropAllRefusal() error { return l.refusal(l.Range.Last+1, l.Range.Last) }
-
-var errPasses = errors.New("-accept-loss would give up sound items too, and a start loses only the damaged ones")
+var (
+	errPasses = errors.New("that would give up sound items too, and a start loses only the damaged ones")
+	errOfSet  = errors.New("that would undo the later truncations and appends of all streams")
+)
 
 // refusal judges a recovery that leaves the records first to last. It also takes the meta back to the time of the damage.
 func (l Loss) refusal(first, last segment.LSN) error {
 	if l.Kind.OnDamage == kind.Passes {
 		return errPasses
+	}
+	if l.Kind.HasStreams {
+		return errOfSet
 	}
 	meta := l.log.TellingMeta(content.MetaOf(l.ended))
 	if l.ended.Meta == nil && l.Kind.BlankMeta != nil {

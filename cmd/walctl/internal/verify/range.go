@@ -1,39 +1,159 @@
 package verify
 
 import (
+	"cmp"
+	"encoding/json"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
 
-// Range is the records that an operator agrees to give up. Last may be [recovery.Unknown].
-type Range struct{ First, Last segment.LSN }
-
-// String returns the range as -accept-loss takes it.
-func (r Range) String() string {
-	if r.Last == recovery.Unknown {
-		return fmt.Sprintf("%d-", r.First)
-	}
-	return fmt.Sprintf("%d-%d", r.First, r.Last)
+// Span is the records from First to Last of the log, or of one of its streams. Last may be [recovery.Unknown].
+type Span struct {
+	Stream      string
+	First, Last segment.LSN
 }
 
-// ParseRange returns the LSNs of FIRST-LAST, or of FIRST-, which has no end.
-func ParseRange(s string) (Range, error) {
-	from, to, found := strings.Cut(s, "-")
-	first, err := human.Uint(from, math.MaxUint64)
-	last := uint64(recovery.Unknown)
-	if err == nil && to != "" {
-		last, err = human.Uint(to, math.MaxUint64)
+// MarshalJSON implements [json.Marshaler].
+func (s Span) MarshalJSON() ([]byte, error) {
+	last := &s.Last
+	if s.Last == recovery.Unknown {
+		last = nil
 	}
-	if !found {
-		return Range{}, fmt.Errorf("%q is no range of LSNs: want FIRST-LAST", s)
+	return json.Marshal(struct {
+		Stream string       `json:"stream,omitempty"`
+		First  segment.LSN  `json:"first"`
+		Last   *segment.LSN `json:"last"`
+	}{s.Stream, s.First, last})
+}
+
+// spans are records of one log, in the order of their LSNs.
+type spans []Span
+
+// plus appends records that do not begin before those of s.
+func (s spans) plus(first, last segment.LSN) spans {
+	if n := len(s); n > 0 && first-1 <= s[n-1].Last {
+		s[n-1].Last = max(s[n-1].Last, last)
+		return s
 	}
-	if err != nil {
-		return Range{}, fmt.Errorf("%q is no range of LSNs: %w", s, err)
+	return append(s, Span{First: first, Last: last})
+}
+
+// with returns a copy of s with the records from first to last.
+func (s spans) with(first, last segment.LSN) spans {
+	first = max(first, 1)
+	if last < first {
+		return s
 	}
-	return Range{segment.LSN(first), segment.LSN(last)}, nil
+	return joined(append(slices.Clone(s), Span{First: first, Last: last}))
+}
+
+// joined sorts spans, and returns them without overlaps.
+func joined(all spans) (s spans) {
+	slices.SortFunc(all, func(a, b Span) int { return cmp.Compare(a.First, b.First) })
+	for _, span := range all {
+		s = s.plus(span.First, span.Last)
+	}
+	return s
+}
+
+// without returns the records of s that lost lacks.
+func (s spans) without(lost spans) (left spans) {
+	for _, have := range s {
+		for len(lost) > 0 && lost[0].First <= have.Last && have.First <= have.Last {
+			if have.First < lost[0].First {
+				left = append(left, Span{First: have.First, Last: lost[0].First - 1})
+			}
+			have.First = max(have.First, min(lost[0].Last, have.Last)+1)
+			if lost[0].Last <= have.Last {
+				lost = lost[1:]
+			}
+		}
+		if have.First <= have.Last {
+			left = append(left, have)
+		}
+	}
+	return left
+}
+
+// count returns the number of records. Each span must have an end.
+func (s spans) count() (n uint64) {
+	for _, span := range s {
+		n += uint64(span.Last + 1 - span.First)
+	}
+	return n
+}
+
+// noRecords is the value of -accept-loss for a step that loses at most a meta.
+const noRecords = "none"
+
+// flag returns the spans as -accept-loss takes them.
+func (s spans) flag() string {
+	var ranges []string
+	for _, span := range s {
+		if span.Last == recovery.Unknown {
+			ranges = append(ranges, fmt.Sprintf("%d-", span.First))
+		} else {
+			ranges = append(ranges, fmt.Sprintf("%d-%d", span.First, span.Last))
+		}
+	}
+	return cmp.Or(strings.Join(ranges, ","), noRecords)
+}
+
+// mostSpans is the number of spans that a sentence names.
+const mostSpans = 8
+
+// String returns the spans for a sentence.
+func (s spans) String() string {
+	var parts []string
+	for _, span := range s[:min(len(s), mostSpans)] {
+		text := words.Span(span.First, span.Last)
+		if span.Last < span.First {
+			text = "no record"
+		}
+		if span.Last == recovery.Unknown {
+			text = fmt.Sprintf("all records from LSN %d on", span.First)
+		}
+		if span.Stream != "" {
+			text += fmt.Sprintf(" in stream %q", span.Stream)
+		}
+		parts = append(parts, text)
+	}
+	if len(s) > mostSpans {
+		parts = append(parts, "and "+words.Count(len(s)-mostSpans, "more range"))
+	}
+	return cmp.Or(strings.Join(parts, ", "), "no record")
+}
+
+// ParseLoss returns the value of -accept-loss as a [Consent] has it. Commas join ranges, each FIRST-LAST or FIRST-.
+func ParseLoss(text string) (string, error) {
+	if text == noRecords {
+		return text, nil
+	}
+	var all spans
+	for part := range strings.SplitSeq(text, ",") {
+		from, to, found := strings.Cut(part, "-")
+		if !found {
+			return "", fmt.Errorf("%.40q is no range of LSNs: want FIRST-LAST", part)
+		}
+		first, err := human.Uint(from, math.MaxUint64)
+		last := uint64(recovery.Unknown)
+		if err == nil && to != "" {
+			last, err = human.Uint(to, math.MaxUint64)
+		}
+		if err != nil {
+			return "", fmt.Errorf("%.40q is no range of LSNs: %w", part, err)
+		}
+		if last < first {
+			return "", fmt.Errorf("%.40q is no range of LSNs: it ends before it begins", part)
+		}
+		all = append(all, Span{First: segment.LSN(first), Last: segment.LSN(last)})
+	}
+	return joined(all).flag(), nil
 }

@@ -5,17 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/machinefmt"
 	"github.com/tidemark/tidemark/internal/format/raftfile"
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -34,11 +31,18 @@ type SetCheck struct {
 	lost    segment.LSN // records in Costs
 	hidden  bool        // something is lost, and recover reads records that the log cannot
 
-	bounds    []string // a line for each stream
-	snapshots []string // advice for each snapshot file of a raft group that is damaged or missing
-	machines  []string // advice for each machine and raft group that lacks records
-	stopped   []string // their names, in quotes
-	nameless  []string // the names that the set has given to streams that have lost their own
+	bounds   spans            // of each stream
+	machines []stoppedMachine // that lack records
+	problems []string         // a sentence for each raft group that lacks records or its snapshot
+	stopped  []string         // the names of these machines and groups, in quotes
+	nameless []string         // the names that the set has given to streams that have lost their own
+}
+
+// stoppedMachine is a state machine in a set that cannot read all records after its snapshot.
+type stoppedMachine struct {
+	lost     Span  // the records from its last whole batch on
+	refusal  error // why it has no earlier state; nil: it has
+	hasStore bool  // it may have saved the damaged records
 }
 
 // Cost is a range of records of a stream that cannot be read.
@@ -72,13 +76,18 @@ func CheckSet(ctx context.Context, log content.Log, cfg recovery.Config) (*SetCh
 		c.nameless = append(c.nameless, st.Name())
 	}
 	for _, st := range set.Streams() {
-		c.bounds = append(c.bounds, fmt.Sprintf("stream %q has %s", st.Name(), words.Span(st.Bounds())))
+		first, last := st.Bounds()
+		c.bounds = append(c.bounds, Span{st.Name(), first, last})
 		if err := c.checkStream(ctx, cfg, st); err != nil {
 			return nil, err
 		}
 	}
 	if c.refusal != nil || c.lost > 0 {
-		c.hidden = hidesRecords(ctx, cfg, set.Log())
+		found, err := findReadable(ctx, cfg)
+		if err != nil {
+			return nil, err
+		}
+		c.hidden = hiddenIn(ctx, set.Log(), found.records) != nil
 	}
 	return c, ctx.Err()
 }
@@ -102,12 +111,12 @@ func (c *SetCheck) checkStream(ctx context.Context, cfg recovery.Config, st *str
 	if err := content.CheckGroupSnapshot(cfg, st); !errors.As(err, &damage) {
 		return err
 	}
-	c.snapshots = append(c.snapshots, fmt.Sprintf("Group %q: %v. Restore the file from a backup, "+
+	c.problems = append(c.problems, fmt.Sprintf("Group %q: %v. Restore the file from a backup, "+
 		"or let the node join that group again as a new node.", st.Name(), damage))
 	return nil
 }
 
-// checkMachine adds advice if st has a machine that does not open. lastLost is the last record of st that
+// checkMachine notes if st has a machine that does not open. lastLost is the last record of st that
 // cannot be read, or 0.
 func (c *SetCheck) checkMachine(st *streams.Stream, lastLost segment.LSN) {
 	root, err := machinefmt.ParseRoot(st.Meta())
@@ -115,25 +124,15 @@ func (c *SetCheck) checkMachine(st *streams.Stream, lastLost segment.LSN) {
 		return
 	}
 	end, err := content.LastWhole(st)
-	flags := fmt.Sprintf("-stream %s -accept-loss %d-%d -reuse-lsns", human.ShellWord(st.Name()), end+1, st.LastLSN())
-	advice := fmt.Sprintf("to keep the machine's state before the damage: walctl repair %s %s", flags, c.log.Operands())
-	lastResort := fmt.Sprintf("%s, or repair with the flags %s, which keeps the state before the damage.", kind.Machine.Restore, flags)
-	if err == nil && end == 0 && root.Kind != machinefmt.InStore {
-		err = errors.New("the damage is in the machine's first batch, so no state is left")
-	}
-	if err != nil {
-		advice = fmt.Sprintf("%s. %s.", words.Plain(err), kind.Machine.Restore)
-		lastResort = advice
-	}
-	if root.Kind == machinefmt.InStore {
-		advice = fmt.Sprintf("start the machine first. If its store has saved LSN %d, it opens, and nothing is lost. "+
-			"Otherwise: %s", lastLost, lastResort)
+	m := stoppedMachine{lost: Span{st.Name(), end + 1, st.LastLSN()}, refusal: err, hasStore: root.Kind == machinefmt.InStore}
+	if err == nil && end == 0 && !m.hasStore {
+		m.refusal = errors.New("the damage is in the machine's first batch, so no state is left")
 	}
 	c.stopped = append(c.stopped, strconv.Quote(st.Name()))
-	c.machines = append(c.machines, fmt.Sprintf("Stream %q: %s", st.Name(), advice))
+	c.machines = append(c.machines, m)
 }
 
-// checkGroup adds advice if st has a raft group that does not open. An accepted loss may leave a part of its batch.
+// checkGroup notes if st has a raft group that does not open. An accepted loss may leave a part of its batch.
 func (c *SetCheck) checkGroup(st *streams.Stream) {
 	first := st.FirstLSN()
 	meta := st.Meta()
@@ -142,126 +141,84 @@ func (c *SetCheck) checkGroup(st *streams.Stream) {
 		return
 	}
 	c.stopped = append(c.stopped, strconv.Quote(st.Name()))
-	c.machines = append(c.machines, fmt.Sprintf("Group %q: %v. %s.", st.Name(), err, kind.Of(meta).Restore))
+	c.problems = append(c.problems, fmt.Sprintf("Group %q: %v. Let the node join that group again as a new node.", st.Name(), err))
 }
 
-// hidesRecords reports whether log cannot read a record that is whole, as after damage to the head of
-// its segment.
-func hidesRecords(ctx context.Context, cfg recovery.Config, log *wal.Log) bool {
-	var buf []byte
-	for p, err := range recovery.Rescue(cfg) {
-		if err != nil || ctx.Err() != nil {
-			break
-		}
-		if p.Kind != recovery.PieceRecord {
-			continue
-		}
-		buf, err = log.Read(p.LSN, buf[:0])
-		if errors.Is(err, segment.ErrCorrupt) {
-			return true
-		}
-	}
-	return false
-}
+// IsWhole reports whether the set opens, with the owners of all its streams, and every record and snapshot can be read.
+func (c *SetCheck) IsWhole() bool { return c.outlook() == Starts && c.lost == 0 }
 
-// IsWhole reports whether the set opens and every record and snapshot can be read.
-func (c *SetCheck) IsWhole() bool { return c.Opens() && c.lost == 0 }
-
-// Opens reports whether the set opens, and the owners of all its streams too.
-func (c *SetCheck) Opens() bool {
-	return c.refusal == nil && c.snapshots == nil && c.machines == nil && c.nameless == nil
-}
-
-// HasLostChanges reports whether the set opens only without some changes, and no rescue would save more.
-func (c *SetCheck) HasLostChanges() bool { return c.accepts && !c.hidden }
-
-// Summary says in a sentence what damage has cost.
-func (c *SetCheck) Summary() string {
+func (c *SetCheck) outlook() Outlook {
 	switch {
-	case c.HasLostChanges():
+	case c.refusal != nil:
+		return Refuses
+	case c.problems != nil || c.machines != nil || c.nameless != nil: // the other streams work
+		return MayStart
+	}
+	return Starts
+}
+
+// summary says in a sentence what damage has cost.
+func (c *SetCheck) summary() string {
+	switch {
+	case c.accepts && !c.hidden:
 		return "a change of the set of streams is lost, and Open refuses the set"
 	case c.refusal != nil:
 		return "the set of streams is damaged, and Open refuses it"
+	case c.lost > 0 && c.stopped != nil:
+		return fmt.Sprintf("%s of the streams cannot be read, and the owner of %s may not open", words.Count(c.lost, "record"), words.Count(len(c.stopped), "stream"))
 	case c.lost > 0:
 		return fmt.Sprintf("%s of the streams cannot be read", words.Count(c.lost, "record"))
-	case c.machines != nil:
-		return fmt.Sprintf("the owner of %s cannot be opened", words.Count(len(c.machines), "stream"))
-	case c.snapshots != nil:
-		return fmt.Sprintf("%s of raft groups cannot be read", words.Count(len(c.snapshots), "snapshot"))
+	case c.stopped != nil:
+		return fmt.Sprintf("the owner of %s cannot be opened", words.Count(len(c.stopped), "stream"))
+	case c.problems != nil:
+		return fmt.Sprintf("%s of raft groups cannot be read", words.Count(len(c.problems), "snapshot"))
 	case c.nameless != nil:
 		return fmt.Sprintf("the name of %s is lost", words.Count(len(c.nameless), "stream"))
 	}
 	return "the log is damaged, but all records that the streams still have can be read"
 }
 
-// Consequences says what it means to go on without the lost changes.
-func (c *SetCheck) Consequences() []string {
-	lines := append([]string{kind.Set.Loses}, c.namelessAdvice()...)
-	if c.stopped != nil {
-		lines = append(lines, c.stoppedAdvice())
+func (c *SetCheck) stoppedNote() string {
+	if c.stopped == nil {
+		return ""
 	}
-	return append(lines, kind.Set.Consent)
+	return "These streams lack records, so their state machines or raft groups may not open: " + strings.Join(c.stopped, " ")
 }
 
-func (c *SetCheck) stoppedAdvice() string {
-	return fmt.Sprintf("These streams lack records, so their state machines or raft groups may not open: %s. "+
-		"Afterwards, verify says how to restore them, or what more to give up.", strings.Join(c.stopped, " "))
-}
-
-func (c *SetCheck) namelessAdvice() []string {
+func (c *SetCheck) namelessNote() string {
 	if c.nameless == nil {
-		return nil
+		return ""
 	}
-	return []string{fmt.Sprintf("Streams without their names: %s. An empty one stands for streams that may be gone altogether. "+
-		"Until the program deletes them, the set gets no new state machine or raft node. %s, or see "+
-		"\"A shard that has lost its name\" in docs/library/machine.md.", strings.Join(c.nameless, " "), kind.Set.Restore)}
+	return fmt.Sprintf("Streams without their names: %s. An empty one stands for streams that may be gone altogether. "+
+		"Until the program deletes them, the set gets no new state machine or raft node. See "+
+		"\"A shard that has lost its name\" in docs/library/machine.md.", strings.Join(c.nameless, " "))
 }
 
-// RescueSteps names the commands that keep all that can be read of a set.
-func RescueSteps(log content.Log) string {
-	return "walctl recover " + human.ShellWord(log.Path) + " OUT, then walctl import OUT NEW. " +
-		"Then walctl verify " + log.KeysFlag() + "NEW says what the streams have lost"
-}
-
-// Advice says what Open does with the set, and what the operator can do. plan describes the set's log.
-func (c *SetCheck) Advice(plan *recovery.Plan) (lines []string) {
-	isDamaged := plan.Refusal() != nil
-	if isDamaged {
-		lines = fromAdvice(c.log, plan)
-	}
-	if isDamaged || c.refusal != nil || c.lost > 0 {
-		lines = append(lines, c.adviceForRecords()...)
-	}
-	if c.refusal != nil { // the other findings are about a set that does not exist yet
-		return lines
-	}
-	return slices.Concat(lines, c.namelessAdvice(), c.snapshots, c.machines)
-}
-
-// mayStop is the warning before the rescue of a set that does not open. Nothing says yet which streams it concerns.
-const mayStop = "After a rescue, streams may lack records, so their state machines or raft groups may not open."
-
-func (c *SetCheck) adviceForRecords() []string {
+// note says what Open does with a damaged set.
+func (c *SetCheck) note(n *Notes) {
 	switch {
-	case c.HasLostChanges():
-		lost := fmt.Sprintf("Open can read no copy of %s, and one may be a truncation. "+
-			"If you have a backup or a replica, restore the set from that.", words.Count(c.stats.LostChanges, "change"))
-		return slices.Concat([]string{lost}, c.Consequences(), []string{"To accept that: walctl repair -accept-lost-changes " + c.log.Operands()})
+	case c.accepts && !c.hidden:
+		n.addf("Open can read no copy of %s, and one may be a truncation.", words.Count(c.stats.LostChanges, "change"))
+		return
 	case c.refusal != nil:
-		return []string{
-			"Open refuses this set and changes nothing: " + words.Plain(c.refusal),
-			mayStop,
-			"To keep all that can be read: " + RescueSteps(c.log) + ".",
-			"If they have lost too much, restore the set from a backup or a replica.",
-		}
+		n.addf("Open refuses this set and changes nothing: %s", words.Cause(c.refusal))
+		return
 	case c.hidden:
-		return []string{"Open succeeds, but the damage hides records that are whole. To get them back: " + RescueSteps(c.log) + "."}
+		n.addf("Open succeeds, but the damage hides records that are whole.")
 	case c.lost > 0:
-		return []string{"Open succeeds, and all other records of the streams can be read. " +
-			"Restore the lost ones from a backup or a replica, or let the program truncate them. " +
+		n.addf("Open succeeds, and all other records of the streams can be read. The program may truncate the lost ones. " +
 			"If the set has dropped their segment, repair cannot help: walctl cat -stream reads them from a backup, " +
-			"and walctl restore takes them from an archive."}
+			"and walctl restore takes them from an archive.")
+	case c.outlook() == Starts:
+		n.addf("Open succeeds without the damaged records. No stream needs them, or their loss was accepted.")
 	}
-	return []string{"Open succeeds without the damaged records. No stream needs them, or their loss was accepted. " +
-		"The damage goes away when the set drops these segments. Until then, a backup fails."}
+	if c.nameless != nil {
+		n.addf("%s", c.namelessNote())
+	}
+	for _, m := range c.machines {
+		if m.refusal != nil {
+			n.addf("Stream %q: %v.", m.lost.Stream, m.refusal)
+		}
+	}
+	*n = append(*n, c.problems...)
 }

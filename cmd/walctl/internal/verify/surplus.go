@@ -7,9 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -18,9 +17,9 @@ import (
 
 // This file is about the records that a backup's directory has outside of the backup, and that Open sets aside.
 
-// HidesRecords reports whether FRONT is that of a backup, and may hide the only copy of newer records.
+// hidesNewer implements [Result.HidesRecords].
 // The records that a backup has dropped at its front, or that an interrupted one has added, do not count.
-func HidesRecords(cfg recovery.Config, plan *recovery.Plan) bool {
+func hidesNewer(cfg recovery.Config, plan *recovery.Plan) bool {
 	newer := newerSurplus(plan)
 	if len(newer) == 0 {
 		return false
@@ -56,31 +55,10 @@ func stagedFront(cfg recovery.Config) (front segment.Front) {
 	return front
 }
 
-// SurplusSummary says in a sentence what [HidesRecords] has found.
-func SurplusSummary(plan *recovery.Plan) string {
+// surplusSummary says in a sentence what hidesNewer has found.
+func surplusSummary(plan *recovery.Plan) string {
 	return fmt.Sprintf("FRONT is that of a backup, and ends the log at LSN %d, but the directory also has %s",
 		plan.Report.Last, describe(newerSurplus(plan)))
-}
-
-// SurplusAdvice says what to do if [HidesRecords] is true.
-func SurplusAdvice(log content.Log, plan *recovery.Plan) (n Notes) {
-	front := filepath.Join(log.Path, segment.FrontName)
-	keep := "walctl repair " + log.Operands()
-	if first := newerSurplus(plan)[0].First; first > plan.Next { // the log had dropped the records in between
-		keep = fmt.Sprintf("walctl recover %s OUT, then walctl import %sOUT NEW", human.ShellWord(log.Path), fromFlag(plan, first))
-	}
-	n.addf("If files of a backup were copied into a log, do not start the program. To keep the newer records: mv %s %s && %s",
-		human.ShellWord(front), human.ShellWord(front+".backup"), keep)
-	n.addf("If this is a copy of a backup, its FRONT may be out of date: copy the backup again.")
-	return n
-}
-
-// fromFlag returns the flag of import that leaves out the records before first. Some owners get empty records instead.
-func fromFlag(plan *recovery.Plan, first segment.LSN) string {
-	if kind.OfPlan(plan).KeepsLSNs() {
-		return ""
-	}
-	return fmt.Sprintf("-from %d ", first)
 }
 
 // noteSurplus names the records that Open would set aside.
@@ -93,7 +71,7 @@ func (v *Result) noteSurplus(n *Notes) {
 	}
 	switch {
 	case v.hidesRecords:
-		*n = append(*n, SurplusAdvice(v.log, v.Plan)...)
+		n.addf("If files of a backup were copied into a log, do not start the program.")
 	case len(v.Plan.Surplus) > 0:
 		n.addf("A backup to this directory runs, or was interrupted. The next one completes it.")
 	}
@@ -123,6 +101,10 @@ func noteKept(n *Notes, dir string, names []string) (others []string) {
 
 // noteAside names the files that a recovery has set aside.
 func noteAside(n *Notes, names []string) {
+	replaced := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !strings.HasPrefix(name, logdir.AsidePrefix) })
+	if len(replaced) > 0 {
+		n.addf("These directories have files that walctl has replaced. Delete them once you no longer need those: %s", strings.Join(replaced, " "))
+	}
 	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return filepath.Ext(name) != segment.QuarantinedExt })
 	if len(names) == 0 {
 		return

@@ -15,16 +15,33 @@ type Verdict string
 
 // The verdicts.
 const (
-	Sound     Verdict = "sound"
-	Degraded  Verdict = "degraded"
-	Torn      Verdict = "torn"
-	Ambiguous Verdict = "ambiguous"
-	Corrupt   Verdict = "corrupt"
-	Unknown   Verdict = "unknown"
+	Sound      Verdict = "sound"
+	Degraded   Verdict = "degraded"
+	Torn       Verdict = "torn"
+	Ambiguous  Verdict = "ambiguous"
+	Corrupt    Verdict = "corrupt"
+	Unknown    Verdict = "unknown"
+	Unfinished Verdict = "unfinished"
 )
 
 // Verdict returns the verdict, and the same in a sentence.
 func (v *Result) Verdict() (verdict Verdict, why string) {
+	verdict, why = v.judge()
+	switch {
+	case verdict != Corrupt || v.Plan == nil || v.outlook != Starts || v.OwnerErr != nil:
+		return verdict, why
+	case v.Set == nil && v.found.missing != nil:
+		return verdict, "the program starts, but cannot read " + v.loss.unread().String()
+	case v.Set == nil && v.loss.hidden != nil:
+		return verdict, why + "; the program starts, but the damage hides " + v.loss.hidden.String() + " from it"
+	}
+	return verdict, why + "; the program starts"
+}
+
+func (v *Result) judge() (verdict Verdict, why string) {
+	if v.unfinished != nil {
+		return Unfinished, v.unfinished.Error()
+	}
 	if v.Plan == nil {
 		if slices.ContainsFunc(v.Gaps, hasDamagedRecords) {
 			return Corrupt, "durable records are damaged or missing, and a file cannot be read: " + words.Cause(v.ReadErr)
@@ -37,11 +54,11 @@ func (v *Result) Verdict() (verdict Verdict, why string) {
 	case refused && !v.found.any:
 		return Corrupt, "there are no segments, and FRONT is damaged or belongs to another program"
 	case v.isDamagedSet():
-		return Corrupt, v.Set.Summary()
-	case refused && v.found.lost == 0 && v.found.mayLackMeta():
-		return Corrupt, lostMetaSummary
-	case refused && v.found.lost == 0 && len(v.Repairs) > 0 && v.cfg.ExpectLSN <= r.Last:
-		return Corrupt, "files of the log are damaged or in disorder, but no record is lost: see \"walctl repair\""
+		return Corrupt, v.Set.summary()
+	case refused && v.found.missing == nil && v.found.mayLackMeta():
+		return Corrupt, "the log is damaged, and its newest meta may be lost"
+	case refused && v.found.missing == nil && len(v.Repairs) > 0 && v.cfg.ExpectLSN <= r.Last:
+		return Corrupt, "files of the log are damaged or in disorder, but no record is lost"
 	case refused && v.found.isAll(v.Plan.Front, v.cfg.ExpectLSN):
 		return Corrupt, "files of the log are damaged or in disorder, but every record can be read"
 	case refused:
@@ -51,7 +68,7 @@ func (v *Result) Verdict() (verdict Verdict, why string) {
 	case v.snapshot != nil:
 		return Corrupt, v.snapshot.Reason
 	case v.hidesRecords:
-		return Ambiguous, SurplusSummary(v.Plan)
+		return Ambiguous, surplusSummary(v.Plan)
 	case r.Tail == recovery.TailAmbiguous:
 		return Ambiguous, "the log ends in an interrupted write, or in records that were durable and are damaged"
 	case r.Tail == recovery.TailTorn:

@@ -1,5 +1,5 @@
 // Package verify reads a whole log and what it holds. It sums up the findings of package recovery in a verdict,
-// and says what damage costs and what the operator can do. It changes nothing.
+// and makes a [Choice] of each thing that the operator can do. It changes nothing.
 package verify
 
 import (
@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/queuefmt"
+	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -42,16 +43,21 @@ type Result struct {
 	log content.Log
 	cfg recovery.Config
 
-	sectors     []*segment.UnreadableError // the first one in each file
-	found       readable
-	halfCopy    bool                   // a segment ends in zeros where it had synced records
-	snapshot    *content.SnapshotError // nil: the meta names no snapshot file, or a sound one
-	ownerRemedy string                 // for OwnerErr
-	unchecked   error                  // why the streams of a set were not checked; nil: they were, or it is no set
+	sectors   []*segment.UnreadableError // the first one in each file
+	found     readable
+	halfCopy  bool                   // a segment ends in zeros where it had synced records
+	snapshot  *content.SnapshotError // nil: the meta names no snapshot file, or a sound one
+	unchecked error                  // why the streams of a set were not checked; nil: they were, or it is no set
 
 	outside *kind.Outside // what the log lacks, if it is a copy; nil: nothing that verify can see
 
-	hidesRecords bool // see [HidesRecords]
+	unfinished   *unfinished.Error // nil: the directory has no such mark
+	hidesRecords bool              // see [Result.HidesRecords]
+
+	kind    *kind.Kind
+	loss    *Loss // nil: the files of the log are sound, cannot be read, or have nothing
+	outlook Outlook
+	refusal error // why the owner does not start beside bad sectors; may be nil even then
 }
 
 // Run verifies the log. Damage, and a file that cannot be read, are in the result.
@@ -66,8 +72,11 @@ func Run(ctx context.Context, log content.Log, o Options) (*Result, error) {
 		}
 		return n, err
 	})
-	v := &Result{log: log, cfg: recovery.Config{FS: fsys, Dir: log.Path, Full: true, Live: true, ExpectLSN: o.Expect}}
+	v := &Result{log: log, outlook: Starts, cfg: recovery.Config{FS: fsys, Dir: log.Path, Full: true, Live: true, ExpectLSN: o.Expect}}
 	err := v.examine(ctx)
+	if errors.As(err, &v.unfinished) {
+		return &Result{log: log, unfinished: v.unfinished, outlook: Refuses}, nil
+	}
 	v.readLedger()
 	if failed.Load() {
 		err = v.findSectors(ctx, err)
@@ -75,10 +84,68 @@ func Run(ctx context.Context, log content.Log, o Options) (*Result, error) {
 	if err == nil && v.IsDamaged() {
 		err = v.findGaps(ctx, o.Visit)
 	}
+	if err == nil {
+		err = v.foresee(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return v, nil
+}
+
+// foresee finds out whose log this is, and whether that owner starts.
+func (v *Result) foresee(ctx context.Context) error {
+	v.kind = v.log.Kind(ctx, v.Plan)
+	if v.found.hasMeta() {
+		v.kind = kind.Of(v.log.TellingMeta(v.found.meta))
+	}
+	if v.Plan != nil && v.found.any && !v.endsTooEarly() {
+		loss, err := lossOf(ctx, v.log, v.cfg, v.found)
+		if err != nil {
+			return err
+		}
+		v.loss = &loss
+	}
+	switch {
+	case v.sectors != nil:
+		v.outlook, v.refusal = startBesideSectors(v.log, true, v.kind, v.found)
+		if at := slices.IndexFunc(v.sectors, func(s *segment.UnreadableError) bool { return draft.IsSnapshot(s.Path) }); at >= 0 {
+			v.outlook = Refuses
+			v.refusal = v.sectors[at]
+		}
+	case v.Set != nil:
+		v.outlook = v.Set.outlook()
+	case v.loss != nil:
+		if v.loss.start.Refusal() == nil {
+			v.loss.findHidden(ctx, v.cfg)
+		}
+		v.outlook = v.loss.startBesideDamage()
+	case v.IsDamaged(), v.snapshot != nil:
+		v.outlook = Refuses
+	}
+	return nil
+}
+
+// Outlook says whether the owner starts with the log as it is.
+func (v *Result) Outlook() Outlook {
+	switch {
+	case v.outlook == Refuses, v.kind.OnCopy == kind.Stops && v.log.IsMarked():
+		return Refuses
+	case v.kind.HasStreams && (v.log.IsMarked() || v.log.HasMarkedStreams()): // it may have raft nodes
+		return MayStart
+	}
+	return v.outlook
+}
+
+// endsTooEarly reports whether the only damage is an end before [Options.Expect].
+func (v *Result) endsTooEarly() bool {
+	if v.Plan == nil || v.cfg.ExpectLSN <= v.Plan.Report.Last {
+		return false
+	}
+	whole := v.cfg
+	whole.ExpectLSN = 0
+	plan, err := recovery.Examine(whole)
+	return err == nil && plan.Refusal() == nil
 }
 
 // readLedger reads the file LEDGER, if there is one. A queue does without its content.
@@ -110,7 +177,7 @@ func (v *Result) examine(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case errors.Is(err, segment.ErrVersion), errors.Is(err, fs.ErrInvalid):
+	case errors.Is(err, segment.ErrVersion), errors.Is(err, fs.ErrInvalid), errors.As(err, new(*unfinished.Error)):
 		return err
 	case err != nil:
 		if _, lerr := v.cfg.FS.List(v.cfg.Dir); lerr != nil {
@@ -121,7 +188,7 @@ func (v *Result) examine(ctx context.Context) error {
 		return v.log.NoLog()
 	default:
 		v.Plan = plan
-		v.hidesRecords = HidesRecords(v.cfg, plan)
+		v.hidesRecords = hidesNewer(v.cfg, plan)
 	}
 	v.Repairs, err = FindRepairsLive(v.cfg, 0)
 	if err != nil {
@@ -141,7 +208,11 @@ func (v *Result) examine(ctx context.Context) error {
 	if v.Plan.Front.Ended {
 		v.outside, _ = v.log.Outside(ctx) // unchecked has that error
 	}
-	v.ownerRemedy, v.OwnerErr = v.log.OwnerFinding(ctx, v.Plan)
+	starts, ownerErr := v.log.OwnerFinding(ctx, v.Plan)
+	v.OwnerErr = ownerErr
+	if !starts {
+		v.outlook = Refuses
+	}
 	err = content.CheckSnapshot(v.cfg, v.Plan)
 	if err != nil && !errors.As(err, &v.snapshot) {
 		v.Plan = nil

@@ -4,38 +4,31 @@ package words
 import (
 	"errors"
 	"fmt"
-	"regexp"
-	"strings"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
 
-// packages are the names of packages with which errors begin.
-var packages = regexp.MustCompile(`(^|: )((wal|segment|recovery|archive|queue): )+`)
-
-// Plain returns the text of err without the names of packages. They say nothing to a person who runs
-// a log.
-func Plain(err error) string {
-	return inWords.Replace(packages.ReplaceAllString(err.Error(), "$1"))
+// Undecoded returns the text of err. If that is about missing keys, it adds the flag.
+func Undecoded(err error) string {
+	if errors.Is(err, codec.ErrNoKeys) {
+		return err.Error() + ": pass -keys FILE"
+	}
+	return err.Error()
 }
 
-// inWords turns advice for a program into advice for a person.
-var inWords = strings.NewReplacer(
-	"set Options.NewTimeline to", "run walctl archive -new-timeline",
-	"no keys were given", "no keys were given: pass -keys FILE",
-	": if it is older than the first key, set CodecOptions.AcceptPlain",
-	": only the log's program can turn encryption on, with CodecOptions.AcceptPlain",
-	". Run walctl verify, which names the repair, or restore a copy", "")
-
-// Cause is [Plain], and leaves out the remedy that a [segment.UnreadableError] names.
+// Cause returns the text of err, without the remedy that the library names for damage or a bad sector.
 func Cause(err error) string {
 	var hole *segment.UnreadableError
 	if errors.As(err, &hole) {
 		return fmt.Sprintf("read %s: %v", hole.Path, innermost(hole.Err))
 	}
-	return Plain(err)
+	if damage := (*segment.CorruptError)(nil); errors.As(err, &damage) {
+		return damage.Error()
+	}
+	return err.Error()
 }
 
 func innermost(err error) error {
@@ -53,7 +46,7 @@ func Reason(err error) string {
 	}
 	var c *segment.CorruptError
 	if !errors.As(err, &c) {
-		return Plain(err)
+		return err.Error()
 	}
 	if c.Stored != c.Computed {
 		return fmt.Sprintf("%s %016x, want %016x", c.Reason, c.Stored, c.Computed)

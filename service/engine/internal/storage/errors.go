@@ -92,7 +92,7 @@ func (d *Dir) MemberAdvice(problem string) string {
 		replace = "If the damage stays, replace the member. To do so"
 		steps = append(steps,
 			"First try the repair, which undoes a flipped bit and loses nothing: walctl repair "+human.ShellWord(filepath.Join(dir, found[1])),
-			fmt.Sprintf(`If it prints "repaired" and "the log is whole", remove %q if that exists, and start the member.`, filepath.Join(dir, damagedFile)))
+			fmt.Sprintf(`If it prints "repaired", and ends with "sound" or "torn", remove %q if that exists, and start the member.`, filepath.Join(dir, damagedFile)))
 	}
 	return strings.Join(append(steps,
 		"Never pass -accept-loss to walctl repair, run walctl drop, cut a log or restore a copy: the others rely on this member's records.",
