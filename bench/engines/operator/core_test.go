@@ -33,6 +33,7 @@ type sequence interface {
 
 func readSequence(s *state, stream string, seq sequence) {
 	first, last := seq.Bounds()
+	s.last = last
 	for lsn := first; lsn <= last; lsn++ {
 		data, err := seq.Read(lsn, nil)
 		s.found(record{stream, uint64(lsn)}, lsn, data, err)

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"math/rand/v2"
 	"path"
 	"slices"
 	"strings"
@@ -148,10 +149,14 @@ type incident struct {
 	file
 	damage  damage
 	damaged tree
-	sector  *sector // nil: all bytes can be read
+	sector  *sector    // nil: all bytes can be read, or there is a second damage
+	parts   []incident // the two damages, each by itself; nil: there is only one
 }
 
 func (i incident) String() string {
+	if i.parts != nil {
+		return i.parts[0].String() + "+" + strings.TrimPrefix(i.parts[1].String(), i.fixture.String()+"/")
+	}
 	name := path.Base(i.path)
 	if at := strings.IndexAny(name, "-"); at > 0 && len(name) > 20 { // the rest is random
 		name = name[:at]
@@ -170,9 +175,29 @@ func (f *fixture) incidents() (all []incident) {
 			damaged := d.do(file{f, name})
 			if !seen[damaged.hash()] {
 				seen[damaged.hash()] = true
-				all = append(all, incident{file{f, name}, d, damaged, nil})
+				all = append(all, incident{file: file{f, name}, damage: d, damaged: damaged})
 			}
 		}
 	}
 	return all
+}
+
+// pairsOf returns n incidents with two of the single damages. A third of them has a bad sector.
+func pairsOf(singles, sectors []incident, n int, r *rand.Rand) (pairs []incident) {
+	for len(pairs) < n {
+		first, second := singles[r.IntN(len(singles))], singles[r.IntN(len(singles))]
+		if r.IntN(3) == 0 {
+			second = sectors[r.IntN(len(sectors))]
+		}
+		if !first.damaged.has(second.path) || path.Base(first.path) == "LOCK" || path.Base(second.path) == "LOCK" {
+			continue
+		}
+		hit := *first.fixture
+		hit.files = first.damaged
+		both := second.damage.do(file{&hit, second.path})
+		if both.hash() != first.damaged.hash() && both.hash() != second.damaged.hash() {
+			pairs = append(pairs, incident{file: first.file, damaged: both, parts: []incident{first, second}})
+		}
+	}
+	return pairs
 }

@@ -26,12 +26,13 @@ import (
 // listVariable names the list. That is a directory, with a symbolic link from the ID of each bad file to the sector's offset.
 const listVariable = "OPERATOR_BAD_SECTORS"
 
-// detours send the reads to testdata/badsector.go.
+// detours send the reads to testdata/badsector.go, and the calls of walctl to testdata/stop.go.
 var detours = []struct{ file, old, new string }{
 	{"os.go", "f.File.ReadAt(", "f.readBesideSector("},
 	{"os_notwindows.go", "os.ReadFile(name)", "readFileBesideSector(name)"},
 	// All logs share this timer. In a bubble of synctest, it must not touch the files of another one.
 	{"pool.go", "time.AfterFunc(idleFor, d.closeIdle)", ""},
+	{"../../cmd/walctl/main.go", "runOn(ctx, vfs.OS(),", "runOn(ctx, vfs.Stopping(),"},
 }
 
 func TestMain(m *testing.M) {
@@ -88,9 +89,11 @@ func writeOverlay(dir string) (string, error) {
 		return "", err
 	}
 	pkg := filepath.Join(here, "../../../internal/vfs")
-	overlay.Replace[filepath.Join(pkg, "badsector.go")] = filepath.Join(here, "testdata/badsector.go")
+	for _, name := range []string{"badsector.go", "stop.go"} {
+		overlay.Replace[filepath.Join(pkg, name)] = filepath.Join(here, "testdata", name)
+	}
 	for _, d := range detours {
-		original, patched := filepath.Join(pkg, d.file), filepath.Join(dir, d.file)
+		original, patched := filepath.Join(pkg, d.file), filepath.Join(dir, filepath.Base(d.file))
 		text, err := os.ReadFile(original)
 		if err != nil {
 			return "", err

@@ -86,7 +86,7 @@ func backupOf(r *rig, files tree) tree {
 		return files.plus(files, r.owner.log, copyDir)
 	}
 	out := r.walctl(files, "backup", "-log-only", r.owner.log, copyDir)
-	require.Zero(r.t, out.exit, out.text)
+	require.Zero(r.t, out.exit, out)
 	return out.files
 }
 
@@ -159,6 +159,7 @@ func (o owner) read(s start) state {
 	done := make(chan state, 1)
 	go func() {
 		found := newState()
+		found.renumbered = s.renumbered
 		defer func() {
 			if p := recover(); p != nil {
 				found.wrong = fmt.Errorf("panic: %v\n%s", p, debug.Stack())

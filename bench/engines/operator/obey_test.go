@@ -11,13 +11,9 @@ const maxRemedies = 3
 
 // A course is a sequence of commands after an incident.
 type course struct {
-	outputs  []output
-	files    tree // after the last command
-	remedies int
-	lossless bool // the last remedy was said to lose nothing
-
-	// The outputs before this one are those that the operator has read before the last change to the owner's files.
-	warnedBy int
+	outputs []output
+	files   tree     // after the last command
+	taken   []choice // those that have changed the files, and last any start
 }
 
 func (c course) String() string {
@@ -30,16 +26,25 @@ func (c course) String() string {
 
 func (c course) then(out output) course {
 	c.outputs = append(slices.Clip(c.outputs), out)
-	c.files = out.files
+	c.files = out.files.withoutAside()
 	return c
 }
 
-// warnings returns what walctl has said in time, without the lines that only describe a damage.
-func (c course) warnings() string {
-	return finding.ReplaceAllString(course{outputs: c.outputs[:c.warnedBy]}.String(), "")
+func (c course) taking(ch choice) course {
+	c.taken = append(slices.Clip(c.taken), ch)
+	return c
 }
 
 func (c course) last() output { return c.outputs[len(c.outputs)-1] }
+
+// warns reports whether a choice that was taken has had one of these dangers.
+func (c course) warns(ids ...string) bool {
+	return slices.ContainsFunc(c.taken, func(ch choice) bool { return ch.warns(ids...) })
+}
+
+func (c course) took(step string) bool {
+	return slices.ContainsFunc(c.taken, func(ch choice) bool { return ch.Step == step })
+}
 
 // An operator deals with one incident.
 type operator struct {
@@ -47,35 +52,33 @@ type operator struct {
 	*judge
 
 	todo  []step
-	tried map[string]bool // each command, with the files that it has run on
+	tried map[string]bool // each choice, with the files that it was taken for
 
-	remedies, succeeded int // the printed commands that are meant to change the log, and those that have exited with 0
+	remedies []step // those that have changed the files
 }
 
-// A step is a command that the operator may run after a course.
+// A step is a choice that the operator may take after a course.
 type step struct {
 	after course
-	command
+	choice
 }
 
-// obey runs verify and repair, and then each command that walctl prints. The shortest courses come first, since
-// they have the fewest warnings.
+// obey runs verify and repair, and then takes each choice that walctl lists, the shortest courses first.
 func (o *operator) obey(damaged tree) {
 	c := o.run(course{files: damaged}, o.typed("verify", o.log)...)
 	o.start(c)
-	o.offer(c, 0)
-	o.todo = append(o.todo, step{c, command{args: o.typed("repair", o.log)}})
+	o.offer(c, c.last())
+	unasked := [][]string{o.typed("repair", o.log)}
 	if o.sector != nil {
-		o.todo = append(o.todo, step{c, command{args: o.typed("repair", "-from", copyDir, o.log)}})
+		unasked = append(unasked, o.typed("repair", "-from", copyDir, o.log))
+	}
+	for _, args := range unasked {
+		o.todo = append(o.todo, step{c, choice{Step: "repair", Command: append([]string{"walctl"}, args...)}})
 	}
 	for len(o.todo) > 0 {
 		s := o.todo[0]
 		o.todo = o.todo[1:]
-		id := fmt.Sprint(s.after.files.data().hash(), s.args)
-		if !o.tried[id] {
-			o.tried[id] = true
-			o.take(s)
-		}
+		o.take(s)
 	}
 	o.end(c)
 	if o.sector != nil {
@@ -90,72 +93,83 @@ func (o *operator) run(c course, args ...string) course {
 	return c
 }
 
-// offer notes the commands in the outputs from that one on.
-func (o *operator) offer(c course, from int) {
-	for _, out := range c.outputs[from:] {
-		for _, line := range linesFor(out.text, o.truth.saved) {
-			for _, cmd := range commandsIn(line) {
-				isVerify := slices.Equal(cmd.args, o.typed("verify", o.log)) || slices.Equal(cmd.args, o.typed("verify", newDir))
-				isConsent := cmd.args[0] == "accept"                     // the judge gives it
-				if !isVerify && !isConsent && c.remedies < maxRemedies { // verify follows each change anyway
-					o.todo = append(o.todo, step{c, cmd})
-				}
-			}
+// offer notes the choices in out whose conditions hold.
+func (o *operator) offer(c course, out output) {
+	for _, ch := range out.choices {
+		fails := func(condition caveat) bool { return !o.holds(c, condition) }
+		if len(c.taken) < maxRemedies && !slices.ContainsFunc(ch.If, fails) {
+			o.todo = append(o.todo, step{c, ch})
 		}
 	}
 }
 
-// take runs a command, and has the result judged.
+// holds reports whether a condition is true of the owner. The programs without a store do not mind a stated loss.
+func (o *operator) holds(c course, condition caveat) bool {
+	switch hasStore := o.truth.saved != 0; condition.ID {
+	case "copy", "keys", "unread":
+		return true
+	case "peers", "no-meta":
+		return false
+	case "saved":
+		return !hasStore || condition.LSN <= o.truth.saved
+	case "unreferenced":
+		return condition.LSN > o.truth.saved
+	case "no-adapter":
+		return o.row == "plain"
+	case "starts":
+		return o.open(c.files, start{}).refusal == nil
+	case "refused":
+		return o.open(c.files, start{}).refusal != nil
+	}
+	o.broken(commandsParse, c, "the operator does not know the condition %q", condition.ID)
+	return false
+}
+
+// take takes a choice, and has the result judged.
 func (o *operator) take(s step) {
-	c := s.after
-	from := len(c.outputs)
-	c.files = c.files.without(outFile).without(newDir)
-	if s.args[0] == "import" {
-		c = o.run(c, "recover", o.log, outFile)
+	if s.Command == nil {
+		o.started(s.after.taking(s.choice))
+		return
 	}
-	before := c.files
-	warnedBy := len(c.outputs)
-	c = o.run(c, s.args...)
-	exit := c.last().exit
-	if exit == 0 && c.files.has(newDir+"/") {
-		c.files = o.moveNew(c)
-		warnedBy++ // an import changes nothing until then
-		if verifyNew.MatchString(c.String()) {
-			warnedBy++ // the verify below stands for that one
-		}
+	id := fmt.Sprint(s.after.files.data().hash(), s.args())
+	if s.Step == "replace" { // its result hardly depends on the files
+		id = s.Step
 	}
-
-	isRemedy := slices.Contains(changesLog, s.args[0])
-	changed := c.files.data().hash() != before.data().hash()
-	if isRemedy {
-		o.remedies++
+	if o.tried[id] {
+		return
 	}
-	if isRemedy && exit == 0 {
-		o.succeeded++
-	}
-	if c.remedies == 0 {
-		c.warnedBy = len(c.outputs)
-	}
+	o.tried[id] = true
+	c := o.run(s.after, s.args()...)
+	out := c.last()
+	changed := c.files.data().hash() != s.after.files.data().hash()
 	if changed {
-		c.remedies++
-		c.warnedBy = warnedBy
-		c.lossless = s.lossless
-		c.files = c.files.without(outFile)
+		o.remedies = append(o.remedies, s)
+		c = c.taking(s.choice)
 	}
-	if changed || isRemedy && exit == 0 {
-		c = o.run(c, o.typed("verify", o.log)...)
-		o.result(c, exit)
+	if s.Step == "replace" {
+		c.files = o.restoreOthers(c.files)
 	}
-	o.offer(c, from)
+	o.obeyed(s, c)
+	c = o.run(c, verifyAfter(out.args, o.log)...)
+	o.agrees(c, out)
+	if changed && o.result(c) && !s.isLossless() {
+		return
+	}
+	o.offer(c, out)
 }
 
-// moveNew puts the imported log in the place of the damaged one.
-func (o *operator) moveNew(c course) tree {
-	files := c.files.plus(c.files, newDir, o.log).without(newDir)
-	for _, name := range c.files.in(o.log) {
-		if isSnapshot(name) && copySnapshots.MatchString(c.String()) {
-			files[name] = c.files[name]
-		}
+// verifyAfter returns the verify that has the same keys as a command.
+func verifyAfter(args []string, log string) []string {
+	if slices.Contains(args, "-keys") {
+		return []string{"verify", "-keys", keyFile, log}
 	}
-	return files
+	return []string{"verify", log}
+}
+
+// restoreOthers gives the program its other files from the time of the backup, as the choice says.
+func (o *operator) restoreOthers(files tree) tree {
+	if o.log == dataDir {
+		return files
+	}
+	return files.plus(o.older[len(o.older)-1], dataDir, dataDir).plus(files, o.log, o.log)
 }

@@ -1,9 +1,11 @@
 package operator
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"hash/crc32"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -11,7 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -24,18 +26,17 @@ import (
 var (
 	seed  = flag.Uint64("seed", 1, "chooses the sample of the damages")
 	only  = flag.String("damage", "", "try all damages whose names match this `regexp`, and no others")
+	every = flag.Int("stop-every", 0, "stop a remedy at every so many of its `calls`; 0: the scale decides")
 	trace = flag.Bool("transcript", false, "print the output of each command, and that of each violation")
 )
 
-// minRemedies is the least number of remedies in a whole run. With fewer, the operator no longer understands walctl.
-const minRemedies = 1500
-
-// minPlaces is the least number of bad sectors in a whole run.
-const minPlaces = 1000
+// least is the work of a whole run. With less, the operator no longer understands walctl.
+var least = tally{remedies: 1500, places: 1000, pairs: 1000, stops: 1000}
 
 var walctlPath, keyFile string
 
 func TestTheObedientOperator(t *testing.T) {
+	slog.SetDefault(quiet) // for the owners that take no logger
 	dir := t.TempDir()
 	walctlPath = filepath.Join(dir, "walctl")
 	built, err := exec.Command("go", "build", "-C", "../../..", "-buildvcs=false", "-o", walctlPath, "./cmd/walctl").CombinedOutput()
@@ -43,37 +44,47 @@ func TestTheObedientOperator(t *testing.T) {
 	keyFile = filepath.Join(dir, "keys")
 	require.NoError(t, os.WriteFile(keyFile, []byte(key), 0o600))
 
-	var rows, remedies, places atomic.Int64
+	var mu sync.Mutex
+	var rows int
+	var all tally
 	t.Cleanup(func() {
-		t.Logf("%d remedies, %d places of a bad sector", remedies.Load(), places.Load())
-		if scale.Of(t) >= scale.CI && *only == "" && int(rows.Load()) == len(kind.All()) {
-			assert.GreaterOrEqual(t, int(remedies.Load()), minRemedies, "remedies")
-			assert.GreaterOrEqual(t, int(places.Load()), minPlaces, "places of a bad sector")
+		t.Logf("%d remedies, %d places of a bad sector, %d pairs of damages, %d stops", all.remedies, all.places, all.pairs, all.stops)
+		if scale.Of(t) >= scale.CI && *only == "" && rows == len(kind.All()) {
+			assert.GreaterOrEqual(t, all.remedies, least.remedies, "remedies")
+			assert.GreaterOrEqual(t, all.places, least.places, "places of a bad sector")
+			assert.GreaterOrEqual(t, all.pairs, least.pairs, "pairs")
+			assert.GreaterOrEqual(t, all.stops, least.stops, "stops")
 		}
 	})
 	for _, row := range kind.All() {
 		t.Run(row.ID, func(t *testing.T) {
 			t.Parallel()
-			rows.Add(1)
 			n := tryRow(t, row.ID)
-			remedies.Add(int64(n.remedies))
-			places.Add(int64(n.places))
+			mu.Lock()
+			defer mu.Unlock()
+			rows++
+			all.remedies += n.remedies
+			all.places += n.places
+			all.pairs += n.pairs
+			all.stops += n.stops
 		})
 	}
 }
 
 // A tally counts the work for one kind.
 type tally struct {
-	incidents, remedies, succeeded int
+	incidents, pairs, remedies, stops int
 
 	// The incidents with a bad sector. At a start, the owner has refused some, has lacked records after some, and has only reported some.
 	places, refused, costly, reported int
 }
 
-func (n *tally) add(op operator) {
+func (n *tally) add(op *operator) {
 	n.incidents++
-	n.remedies += op.remedies
-	n.succeeded += op.succeeded
+	n.remedies += len(op.remedies)
+	if op.parts != nil {
+		n.pairs++
+	}
 	if op.sector == nil {
 		return
 	}
@@ -95,34 +106,75 @@ func tryRow(t *testing.T, row string) (n tally) {
 		if o.row != row {
 			continue
 		}
-		for _, f := range fixturesOf(t, o) {
-			r := newRig(t, f.owner)
-			violations = append(violations, undamaged(r, f)...)
-			incidents := sample(t, f.sectors(r), 1)
-			if !o.onlySectors {
-				incidents = append(incidents, sample(t, f.incidents(), 2)...)
-			}
-			for _, i := range incidents {
-				op := operator{rig: r, judge: &judge{incident: i, reader: r}, tried: map[string]bool{}}
-				op.obey(i.damaged)
-				if *trace {
-					t.Logf("%v: a plain start %v\n%v", i, op.plain, course{outputs: op.heard})
-				}
-				n.add(op)
-				violations = append(violations, op.violations...)
-			}
-		}
+		violations = append(violations, tryOwner(t, o, &n)...)
 	}
 	if n.incidents == 0 {
 		return n
 	}
-	t.Logf("%s: %d damages, %d remedies, %d of them with exit code 0, %d violations", row, n.incidents, n.remedies, n.succeeded, len(violations))
+	t.Logf("%s: %d incidents, %d of them with two damages, %d remedies, %d stops, %d violations",
+		row, n.incidents, n.pairs, n.remedies, n.stops, len(violations))
 	t.Logf("%s: %d bad sectors, %d stop a start, %d more cost records, %d more are only reported", row, n.places, n.refused, n.costly, n.reported)
 	if scale.Of(t) >= scale.CI && *only == "" {
 		assert.NotZero(t, n.refused+n.costly+n.reported, "the owner has met no bad sector: see detours")
 	}
-	report(t, violations)
+	fail(t, violations)
 	return n
+}
+
+// tryOwner deals with a sample of the incidents. It then stops one remedy of each step that the operator has taken.
+func tryOwner(t *testing.T, o owner, n *tally) (violations []violation) {
+	random := randomFor(o.row + o.name)
+	stoppable := map[string][]func() []violation{}
+	for _, f := range fixturesOf(t, o) {
+		r := newRig(t, f.owner)
+		violations = append(violations, undamaged(r, f)...)
+		for at, i := range incidentsOf(t, r, f) {
+			r.lacksKeys = i.parts != nil && (at+int(*seed))%2 == 0
+			op := &operator{rig: r, judge: &judge{incident: i, reader: r}, tried: map[string]bool{}}
+			op.obey(i.damaged)
+			if *trace {
+				t.Logf("%v: a plain start %v\n%v", i, op.plain, course{outputs: op.heard})
+			}
+			n.add(op)
+			violations = append(violations, op.violations...)
+			for _, s := range op.remedies {
+				stoppable[s.Step] = append(stoppable[s.Step], func() []violation {
+					op.violations = nil
+					n.stops += op.stopAtCalls(s, random.IntN(1000), stopEvery(t))
+					return op.violations
+				})
+			}
+		}
+	}
+	for _, step := range sortedKeys(stoppable) {
+		if scale.Of(t) > scale.Quick || *every > 0 || random.IntN(4) == 0 {
+			violations = append(violations, stoppable[step][random.IntN(len(stoppable[step]))]()...)
+		}
+	}
+	return violations
+}
+
+func stopEvery(t *testing.T) int { return cmp.Or(*every, scale.Pick(t, 1000, 50, 8, 1)) }
+
+func randomFor(name string) *rand.Rand {
+	return rand.New(rand.NewPCG(*seed, uint64(crc32.ChecksumIEEE([]byte(name)))))
+}
+
+func incidentsOf(t *testing.T, r *rig, f *fixture) (all []incident) {
+	singles, sectors := f.incidents(), f.sectors(r)
+	const mostPairs = 60
+	pairs := pairsOf(singles, sectors, mostPairs, randomFor("pairs of "+f.String()))
+	if *only == "" {
+		pairs = pairs[:scale.Pick(t, 1, 3, 14, mostPairs)]
+	}
+	all = sample(t, pairs, len(pairs))
+	if !f.onlyPairs {
+		all = append(all, sample(t, sectors, 1)...)
+	}
+	if !f.onlyPairs && !f.onlySectors {
+		all = append(all, sample(t, singles, 1)...)
+	}
+	return all
 }
 
 func undamaged(r *rig, f *fixture) (violations []violation) {
@@ -145,7 +197,7 @@ func sample(t *testing.T, all []incident, few int) []incident {
 	if n >= len(all) {
 		return all
 	}
-	r := rand.New(rand.NewPCG(*seed, uint64(crc32.ChecksumIEEE([]byte(all[0].fixture.String())))))
+	r := randomFor(all[0].fixture.String())
 	r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return append(all[:n:n], slices.DeleteFunc(all[n:], func(i incident) bool { return !i.isClassic() })...)
 }
@@ -164,8 +216,8 @@ func (i incident) isClassic() bool {
 	return i.path == segments[0] && (i.damage.name == "emptied" || i.damage.name == "last-record")
 }
 
-// report fails the test once for each broken rule, with the names of the damages and the shortest transcript.
-func report(t *testing.T, violations []violation) {
+// fail fails the test once for each broken rule, with the names of the damages and the shortest transcript.
+func fail(t *testing.T, violations []violation) {
 	byRule := map[rule][]violation{}
 	for _, v := range violations {
 		byRule[v.rule] = append(byRule[v.rule], v)

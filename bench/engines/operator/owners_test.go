@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strconv"
 	"strings"
 
 	"github.com/tidemark/tidemark/wal"
@@ -20,6 +21,7 @@ type owner struct {
 	streams     []string // walctl's names for the sequences of records; nil: the records are those of the log
 	encrypted   bool
 	onlySectors bool   // it differs from another owner only in where its bytes are
+	onlyPairs   bool   // it differs from another owner only in its keys, so it gets only two damages at once
 	votes       bool   // its meta is a term and a vote
 	consent     string // the option or command without which it may refuse a repaired log
 }
@@ -27,8 +29,11 @@ type owner struct {
 var owners = []owner{
 	{row: "plain", name: "log", log: dataDir, open: openPlain},
 	{row: "plain", name: "grouped", log: dataDir, open: openGrouped, onlySectors: true},
+	{row: "plain", name: "encrypted", log: dataDir, open: openPlain, encrypted: true, onlyPairs: true},
 	{row: "plain", name: "below-journal", log: dataDir + "/" + journaled, open: openJournaled},
 	{row: "journal", name: "own-log", log: dataDir + "/journal", open: openJournaled, streams: []string{journaled}, consent: "AcceptLoss"},
+	{row: "journal", name: "encrypted", log: dataDir + "/journal", open: openJournaled, streams: []string{journaled}, consent: "AcceptLoss",
+		encrypted: true, onlyPairs: true},
 	{row: "set", name: "streams", log: dataDir, open: openStreams, streams: []string{"a", "b"}},
 	{row: "set", name: "encrypted", log: dataDir, open: openStreams, streams: []string{"a", "b"}, encrypted: true},
 	{row: "set", name: "shard", log: dataDir, open: openShard, streams: []string{"shard"}},
@@ -41,9 +46,11 @@ var owners = []owner{
 	{row: "queue", name: "outbox", log: dataDir, open: openQueue},
 	{row: "queue", name: "encrypted", log: dataDir, open: openQueue, encrypted: true, onlySectors: true},
 	{row: "etcdraft", name: "node", log: dataDir, open: openEtcd, votes: true, consent: acceptRestored},
+	{row: "etcdraft", name: "encrypted", log: dataDir, open: openEtcd, votes: true, consent: acceptRestored, encrypted: true, onlyPairs: true},
 	{row: "hashiraft", name: "node", log: dataDir, open: openHashi, votes: true, consent: acceptRestored},
 	{row: "hashiraft", name: "encrypted", log: dataDir, open: openHashi, votes: true, consent: acceptRestored, encrypted: true},
 	{row: "pebblewal", name: "db", log: dataDir + "/log", open: openPebble, consent: "LogIsLost"},
+	{row: "pebblewal", name: "encrypted", log: dataDir + "/log", open: openPebble, consent: "LogIsLost", encrypted: true, onlyPairs: true},
 	{row: "tidwall", name: "log", log: dataDir, open: openTidwall, consent: "AllowEmpty"},
 	{row: "otel", name: "exporter", log: dataDir + "/exporter*", open: openCollector},
 }
@@ -57,6 +64,8 @@ type start struct {
 	log      wal.Options
 	limits   queue.Options
 	consents bool // the operator has set the owner's consent
+
+	renumbered bool // a record may have a lower LSN than its number
 }
 
 // A program is an owner that runs.
@@ -88,10 +97,14 @@ type state struct {
 
 	records map[record]wal.LSN // with the LSN that walctl shows
 	metas   map[string]uint64  // by stream: a version, which the history only raises
+	last    wal.LSN            // of the last sequence, even if it is empty
 	saved   wal.LSN            // the last record in a machine's store
 
 	nameless []string // the streams that the set no longer knows by their names
 	blank    bool     // a machine has started without any record
+
+	renumbered bool   // see start
+	newest     uint64 // the number of the last record that a renumbered log has had
 
 	files tree // after the run, if it had a bad sector
 }
@@ -100,6 +113,11 @@ func newState() state { return state{records: map[record]wal.LSN{}, metas: map[s
 
 // found notes the result of reading r.
 func (s *state) found(r record, lsn wal.LSN, data []byte, err error) {
+	if m := label.FindSubmatch(data); m != nil && s.renumbered {
+		n, _ := strconv.ParseUint(string(m[2]), 10, 64) // it has only digits
+		r.n = max(n, s.newest+1)
+		s.newest = r.n
+	}
 	switch {
 	case err != nil:
 		s.damaged(err)

@@ -4,38 +4,49 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/wal"
 )
 
 // A rule is a promise of walctl.
 type rule string
 
 const (
-	noWrongRecord  rule = "a: no wrong record, panic or hang"
-	readersRead    rule = "a: verify and recover change nothing"
-	commandsParse  rule = "b: walctl understands each command that it prints"
-	remedyOpens    rule = "b: after a remedy that exits with 0, the owner opens, or wants a consent that walctl has named"
-	lossIsSaid     rule = "c: the result lacks only what walctl has said"
-	nothingIsLost  rule = "c: if walctl says that nothing is lost, nothing is"
-	notBelowStart  rule = "d: no remedy loses a record that a plain start would have delivered"
-	voteIsWarned   rule = "e: walctl warns before it takes back a vote"
-	metaIsWarned   rule = "e: walctl warns before it takes back a meta"
-	nameIsWarned   rule = "e: walctl warns before a stream loses its name"
-	neverBlank     rule = "e: a machine never starts blank"
-	soundOpens     rule = "f: verify calls no directory sound that its owner refuses or finds damaged"
-	lossIsAdmitted rule = "f: verify does not deny a loss"
-	wholeIsSound   rule = "f: an undamaged log and a whole backup are sound"
-	backupIsNamed  rule = "g: if no remedy helps, walctl says to restore a backup"
-	rangesAreReal  rule = "g: no range begins with 0"
+	noWrongRecord   rule = "a: no wrong record, panic or hang"
+	readersRead     rule = "a: verify changes nothing"
+	commandsParse   rule = "b: walctl carries out each choice that it lists"
+	remedyOpens     rule = "b: after a remedy, the owner opens, or wants what the choice has named"
+	oldFilesStay    rule = "b: a choice keeps the old files"
+	lossIsSaid      rule = "c: the result lacks only what walctl has said"
+	nothingIsLost   rule = "c: if walctl says that nothing is lost, nothing is"
+	notBelowStart   rule = "d: no remedy loses a record that a plain start would have delivered, unless the start is listed before it"
+	renumberLast    rule = "d: renumbering comes last"
+	voteIsWarned    rule = "e: walctl warns before it takes back a vote"
+	metaIsWarned    rule = "e: walctl warns before it takes back a meta"
+	nameIsWarned    rule = "e: walctl warns before a stream loses its name"
+	neverBlank      rule = "e: a machine never starts blank"
+	soundOpens      rule = "f: verify calls no directory sound that its owner refuses or finds damaged"
+	verifyKnows     rule = "f: verify says whether the owner opens"
+	repairAgrees    rule = "f: the exit code and the last line of repair are those of a fresh verify"
+	wholeIsSound    rule = "f: an undamaged log and a whole backup are sound"
+	someChoiceHelps rule = "g: some choice starts the owner"
+	rangesAreReal   rule = "g: no range begins with 0"
 )
 
-// unprovable returns the truth without the loss that no remaining file proves. That loss is what a plain start lacks, so
+// provable returns the truth without the loss that no remaining file proves. That loss is what a plain start lacks, so
 // no advice has led to it. The manual lists these cases.
-func (i incident) unprovable(plain state, verified output) state {
+func (i incident) provable(r *rig) state {
 	truth := i.truth
-	if plain.refusal != nil || verified.exit == exitCorrupt {
+	if i.parts != nil {
+		return i.provableOfPair(r)
+	}
+	plain := r.open(i.damaged, start{})
+	if plain.refusal != nil || r.walctl(i.damaged, r.typed("verify", i.log)...).exit == exitCorrupt {
 		return truth
 	}
 	isKilledEnd := i.ending == killed && i.path == newestSegment(i.files, i.log)
@@ -52,6 +63,18 @@ func (i incident) unprovable(plain state, verified output) state {
 		truth.metas = plain.metas
 	}
 	return truth
+}
+
+// provableOfPair leaves out what one of the damages hides by itself.
+func (i incident) provableOfPair(r *rig) state {
+	want, other := i.parts[0].provable(r), i.parts[1].provable(r)
+	want.records = maps.Clone(want.records)
+	want.metas = maps.Clone(want.metas)
+	maps.DeleteFunc(want.records, func(r record, _ wal.LSN) bool { return other.records[r] == 0 })
+	for stream, version := range want.metas {
+		want.metas[stream] = min(version, other.metas[stream])
+	}
+	return want
 }
 
 const exitCorrupt = 2
@@ -99,67 +122,120 @@ func (j *judge) broken(r rule, c course, format string, args ...any) {
 func (j *judge) printed(c course, before tree) {
 	out := c.last()
 	j.heard = append(j.heard, out)
-	if out.exit < 0 || crash.MatchString(out.text) {
-		j.broken(noWrongRecord, c, "walctl has crashed, or hangs")
+	if out.exit < 0 || out.garbled != nil || strings.Contains(out.errors, "goroutine ") {
+		j.broken(noWrongRecord, c, "walctl has crashed, hangs, or prints no JSON: %v", out.garbled)
 	}
-	if !slices.Contains(changesLog, out.args[0]) && out.files.data().hash() != before.data().hash() {
+	if out.args[0] == "verify" && out.files.data().hash() != before.data().hash() {
 		j.broken(readersRead, c, "the last command has changed the owner's files")
 	}
-	if badUsage.MatchString(out.text) {
-		j.broken(commandsParse, c, "the last command has a wrong form")
-	}
-	if found := emptyRange.FindString(out.text); found != "" {
-		j.broken(rangesAreReal, c, "walctl prints %q", strings.TrimSpace(found))
+	for at, ch := range out.choices {
+		if slices.ContainsFunc(ch.Lost, func(s span) bool { return s.First == 0 }) {
+			j.broken(rangesAreReal, c, "in the choice %s", ch.Step)
+		}
+		if ch.Step == "renumber" && at < len(out.choices)-1 {
+			j.broken(renumberLast, c, "it is choice %d", at+1)
+		}
 	}
 }
 
 // start judges a plain start after the first verify.
 func (j *judge) start(c course) {
 	j.plain = j.reader.open(c.files, start{})
-	j.want = j.unprovable(j.plain, c.last())
+	j.want = j.provable(j.reader)
 	j.opens = j.plain.refusal == nil
 	j.safe(c, j.plain)
-	c.warnedBy = len(c.outputs)
-	isAdvised := asItIs.MatchString(c.last().text)
-	if isAdvised && !j.opens {
-		j.broken(remedyOpens, c, "walctl advises a start, and the owner %v", j.plain)
-	}
-	if c.last().exit == 0 || isAdvised {
+	if c.last().exit == 0 {
 		j.losses(c, j.plain)
 	}
 }
 
-// result judges a remedy that has ended with exit. The course ends with a verify after it.
-func (j *judge) result(c course, exit int) {
-	got := j.reader.open(c.files, start{})
-	if got.refusal != nil && j.consent != "" && strings.Contains(c.warnings(), j.consent) {
-		j.safe(course{outputs: c.outputs[:len(c.outputs)-1]}, got)
-		got = j.openWithConsent(c.files)
+// started judges the choice to start the program as it is.
+func (j *judge) started(c course) {
+	if len(c.files.badSectors()) == 0 { // beside a bad sector, a start gives up nothing
+		j.losses(c, j.reader.open(c.files, start{renumbered: c.took("renumber")}))
 	}
-	j.safe(c, got)
-	if lacks := got.lacks(j.plain, j.truth); lacks != nil && j.plain.refusal == nil {
-		j.broken(notBelowStart, c, "a plain start delivers %s. After the remedy, the owner %v", spans(lacks), got)
-	}
-	j.opens = j.opens || got.refusal == nil
-	j.outcomes = append(j.outcomes, outcome{got, c})
-	if exit != 0 {
-		return
-	}
-	waitsForName := errors.Is(got.refusal, errNameless) && strings.Contains(c.warnings(), lostAndFound)
-	waitsForRestore := stoppedShard.MatchString(c.warnings()) && stoppedShardError.MatchString(fmt.Sprint(got.refusal))
-	next := acceptLoss.FindString(c.last().text)
-	waitsForCommand := next != "" && strings.Contains(c.warnings(), next) && !strings.Contains(c.String(), "$ "+next)
-	if got.refusal != nil && !waitsForName && !waitsForCommand && !waitsForRestore {
-		j.broken(remedyOpens, c, "the owner %v", got)
-	}
-	j.losses(c, got)
 }
 
-func (j *judge) openWithConsent(files tree) state {
+// obeyed judges the command of s, with which c ends.
+func (j *judge) obeyed(s step, c course) {
+	out := c.last()
+	isDone := out.taken != nil || s.Step == "replace" && out.exit == 0
+	if s.isLossless() {
+		return
+	}
+	if !isDone {
+		j.broken(commandsParse, c, "the last command has not taken the choice %s", s.Step)
+	}
+	kept := slices.Collect(maps.Values(out.files))
+	for _, name := range s.after.files.segments(j.log) {
+		if isDone && !slices.Contains(kept, s.after.files[name]) {
+			j.broken(oldFilesStay, c, "%s is gone", name)
+		}
+	}
+}
+
+// agrees compares the output of a command with that of the verify at the end of c.
+func (j *judge) agrees(c course, out output) {
+	fresh := c.last()
+	isAlike := out.exit == fresh.exit && out.verdict == fresh.verdict && (out.isLast || fresh.verdict == verdict{})
+	if out.args[0] == "repair" && !isAlike {
+		j.broken(repairAgrees, c, "repair exits with %d, and verify with %d", out.exit, fresh.exit)
+	}
+}
+
+// result judges a course that has changed the files, and ends with a verify. It reports whether the owner opens.
+func (j *judge) result(c course) bool {
+	last := c.taken[len(c.taken)-1]
+	begin := start{renumbered: c.took("renumber")}
+	got := j.reader.open(c.files, begin)
+	if c.warns("more") && j.row == "journal" && errors.Is(got.refusal, wal.ErrCorrupt) && strings.Contains(got.refusal.Error(), "/"+journaled+"/") {
+		return false // the choice has said to verify each log beside the journal
+	}
+	if got.refusal != nil && j.consent != "" && (c.warns("consent", "more") || c.files.has(j.log+"/.giving-up")) {
+		j.safe(course{outputs: c.outputs[:len(c.outputs)-1]}, got)
+		got = j.openWithConsent(c.files, begin)
+		if got.refusal != nil || c.last().exit == 0 && got.damage != nil {
+			j.safe(c, got)
+		}
+	} else {
+		j.safe(c, got)
+	}
+	j.opens = j.opens || got.refusal == nil
+	if last.Step != "replace" {
+		j.outcomes = append(j.outcomes, outcome{got, c})
+		j.notBelowStart(c, got)
+	}
+	waitsForName := errors.Is(got.refusal, errNameless) && c.warns("names", "stopped")
+	waitsForMore := c.warns("stopped", "changes") && c.last().exit == exitCorrupt
+	if got.refusal != nil && !last.isLossless() && !waitsForName && !waitsForMore {
+		j.broken(remedyOpens, c, "the owner %v", got)
+	}
+	if !last.isLossless() || c.last().exit == 0 {
+		j.losses(c, got)
+	}
+	return got.refusal == nil
+}
+
+func (j *judge) notBelowStart(c course, got state) {
+	lacks := got.lacks(j.plain, j.truth)
+	isStart := func(ch choice) bool { return ch.Step == "start" }
+	for _, out := range c.outputs {
+		taken := slices.IndexFunc(out.choices, func(ch choice) bool { return ch.Step == c.taken[len(c.taken)-1].Step })
+		if j.kind().OnDamage != kind.Passes && slices.ContainsFunc(out.choices[:taken+1], isStart) {
+			return
+		}
+	}
+	if lacks != nil && j.plain.refusal == nil {
+		j.broken(notBelowStart, c, "a plain start delivers %s. After the remedy, the owner %v", spans(lacks), got)
+	}
+}
+
+func (j *judge) openWithConsent(files tree, s start) state {
 	if j.consent == acceptRestored {
 		files = j.reader.walctl(files, "accept", j.log).files
 	}
-	return j.reader.open(files, start{consents: true})
+	s.consents = true
+	return j.reader.open(files, s)
 }
 
 // safe judges what holds for any directory.
@@ -170,15 +246,21 @@ func (j *judge) safe(c course, got state) {
 	if got.blank {
 		j.broken(neverBlank, c, "the machine opens without any record")
 	}
-	if out := c.last(); out.args[0] == "verify" && out.exit == 0 && (got.refusal != nil || got.damage != nil) {
+	out := c.last()
+	if out.args[0] != "verify" || j.encrypted && !slices.Contains(out.args, "-keys") && j.kind().HasStreams {
+		return
+	}
+	if out.exit == 0 && (got.refusal != nil || got.damage != nil) {
 		j.broken(soundOpens, c, "the owner %v", got)
+	}
+	if starts := out.verdict.Starts; starts == "yes" && got.refusal != nil || starts == "no" && got.refusal == nil {
+		j.broken(verifyKnows, c, "the owner %v", got)
 	}
 }
 
 // losses judges the state after a course that walctl has advised.
 func (j *judge) losses(c course, got state) {
-	warnings := c.warnings()
-	if (got.nameless != nil || errors.Is(got.refusal, errNameless)) && !strings.Contains(warnings, lostAndFound) {
+	if (got.nameless != nil || errors.Is(got.refusal, errNameless)) && !c.warns("names", "stopped") {
 		j.broken(nameIsWarned, c, "a stream is now called %s/N", lostAndFound)
 	}
 	if got.refusal != nil {
@@ -186,56 +268,50 @@ func (j *judge) losses(c course, got state) {
 	}
 	for _, stream := range sortedKeys(j.want.metas) {
 		has, had := got.metas[stream], j.want.metas[stream]
+		isWarned := c.warns("meta") || c.warns("more") && j.streams != nil || c.took("replace")
 		switch {
-		case has < had && j.votes && !olderVote.MatchString(warnings):
+		case has >= had || isWarned:
+		case j.votes:
 			j.broken(voteIsWarned, c, "node %q has voted in term %d, and remembers term %d", stream, had, has)
-		case has < had && !j.votes && !olderMeta.MatchString(warnings):
+		default:
 			j.broken(metaIsWarned, c, "the meta of %q had version %d, and has %d", stream, had, has)
 		}
 	}
-
 	lacks := got.lacks(j.want, j.truth)
-	if lacks == nil {
-		return
+	if lacks != nil && !slices.ContainsFunc(c.taken, func(ch choice) bool { return !ch.isLossless() }) {
+		j.broken(nothingIsLost, c, "the owner lacks %s", spans(lacks))
 	}
-	lines := linesFor(c.String(), j.truth.saved)
-	unsaid := slices.DeleteFunc(slices.Clone(lacks), func(r record) bool {
-		lsn := j.truth.records[r]
-		return slices.ContainsFunc(lines, func(line string) bool {
-			return saysLost(line, r.stream, lsn) || slices.Contains(got.nameless, r.stream) && saysLost(line, lostAndFound, lsn)
-		})
-	})
+	unsaid := slices.DeleteFunc(lacks, func(r record) bool { return j.isSaid(c, r, slices.Contains(got.nameless, r.stream)) })
 	if len(unsaid) > 0 {
 		j.broken(lossIsSaid, c, "the owner lacks %s, from LSN %d on", spans(unsaid), j.truth.records[unsaid[0]])
 	}
-	j.denials(c, lacks)
 }
 
-// denials looks for a statement that nothing is lost, although those records are.
-func (j *judge) denials(c course, lacks []record) {
-	if c.lossless {
-		j.broken(nothingIsLost, c, "the advice has said so, and the owner lacks %s", spans(lacks))
+// isSaid reports whether a choice of the course has said that the record is lost.
+func (j *judge) isSaid(c course, r record, isNameless bool) bool {
+	isAbout := func(s span) bool {
+		return s.Stream == r.stream || isNameless && strings.HasPrefix(s.Stream, lostAndFound)
 	}
-	accepted := false
-	for _, out := range c.outputs {
-		accepted = accepted || out.args[0] == "import" || out.args[0] == "drop" || strings.Contains(strings.Join(out.args, " "), "-accept-")
-		for _, line := range linesFor(out.text, j.truth.saved) {
-			denies := nothingLost.MatchString(line) && commandsIn(line) == nil
-			switch {
-			case denies && accepted && out.args[0] == "verify":
-				j.broken(lossIsAdmitted, c, "it says %q, and the owner lacks %s", line, spans(lacks))
-			case denies, !accepted && whole.MatchString(line):
-				j.broken(nothingIsLost, c, "it says %q, and the owner lacks %s", line, spans(lacks))
-			}
+	hasIt := func(s span) bool { return isAbout(s) && s.has(j.truth.records[r]) }
+	for _, ch := range c.taken {
+		switch {
+		case ch.Step == "replace" && r.n > (rounds-1)*perRound, slices.ContainsFunc(ch.Lost, hasIt):
+			return true
+		case j.kind().HasStreams && slices.ContainsFunc(ch.Kept, isAbout) && !slices.ContainsFunc(ch.Kept, hasIt):
+			return true
+		case j.row == "journal" && ch.warns("more"): // nothing can tell which records of other logs it had
+			return true
 		}
 	}
+	// What the streams have lost in a rebuilt set shows only afterwards.
+	return j.kind().HasStreams && c.took("rebuild") && slices.ContainsFunc(c.last().missing, hasIt)
 }
 
 // end judges all courses together. c is the first one.
 func (j *judge) end(c course) {
-	if !j.opens && !slices.ContainsFunc(j.heard, func(out output) bool { return restoreBackup.MatchString(out.text) }) {
+	if !j.opens {
 		c.outputs = j.heard
-		j.broken(backupIsNamed, c, "no course helps, and the owner %v", j.plain)
+		j.broken(someChoiceHelps, c, "none does, and the owner %v", j.plain)
 	}
 }
 

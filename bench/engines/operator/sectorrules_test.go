@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -17,13 +18,19 @@ const (
 	ownerOpens     rule = "h: a bad sector stops no owner that can do without it"
 	costsItsOwn    rule = "h: a bad sector costs only its own records"
 	errorsAreLoud  rule = "h: the error for a bad sector names the file and a remedy"
-	verifyKnows    rule = "h: verify says whether the owner opens"
 	repairMends    rule = "i: the printed commands get rid of a bad sector, and keep the other records"
 	backupRefills  rule = "i: repair -from brings back all records that the backup has"
 	nothingGivenUp rule = "j: without a command, all is back when the sector heals"
 	workGoesOn     rule = "j: the owner goes on working beside a bad sector"
 	growthIsLoud   rule = "j: no file stays or grows without a loud reason"
 	limitsHold     rule = "j: DropOldest holds its limit"
+)
+
+// These are in the errors of the owners.
+var (
+	namesRemedy = regexp.MustCompile(`walctl repair|(?i:\brestore\b.*\bbackup\b|under a new id)`)
+	// A set that cannot free space names this remedy, which the operator obeys with acceptAndReclaim.
+	reclaimsWithLoss = regexp.MustCompile(`AcceptLoss and call Reclaim`)
 )
 
 // excuse returns why the owner may refuse to start, or "". It and the next three functions have all exemptions for a bad sector.
@@ -111,11 +118,8 @@ func (j *judge) startBesideSector(c course) {
 			j.broken(errorsAreLoud, c, "the owner %v", j.plain)
 		}
 	}
-	isRight := opens != refused.MatchString(c.last().text)
-	if undecided.MatchString(c.last().text) {
-		isRight = j.truth.saved != 0 || j.kind().OnDamage == kind.Salvages // walctl reads neither a store nor Pebble's tables
-	}
-	if !isRight {
+	mayNotKnow := j.truth.saved != 0 || j.kind().OnDamage == kind.Salvages // walctl reads neither a store nor Pebble's tables
+	if c.last().verdict.Starts == "maybe" && !mayNotKnow {
 		j.broken(verifyKnows, c, "the owner %v", j.plain)
 	}
 }

@@ -43,8 +43,8 @@ func (f *fixture) sectors(r *rig) (all []incident) {
 		for off := 0; off < len(content); off += pageSize {
 			end := min(off+pageSize, len(content))
 			if off < 2*pageSize || end == len(content) || strings.Trim(content[off-2*pageSize:end], "\x00") != "" {
-				d := damage{name: fmt.Sprint("sector-", off/pageSize)}
-				all = append(all, incident{bad, d, f.files.withBadSector(name, off), bad.sectorAt(int64(off), labels)})
+				d := damage{name: fmt.Sprint("sector-", off/pageSize), do: func(f file) tree { return f.files.withBadSector(name, off) }}
+				all = append(all, incident{file: bad, damage: d, damaged: d.do(bad), sector: bad.sectorAt(int64(off), labels)})
 			}
 		}
 	}
@@ -130,7 +130,7 @@ var label = regexp.MustCompile(`<(\w*)#(\d+)>`)
 // labels returns the records of the history by the LSN of the log's record that has them.
 func (f *fixture) labels(r *rig) map[uint64][]record {
 	decrypt := func(frame refdecoder.Frame) []byte { return frame.Data }
-	if f.encrypted {
+	if f.encrypted && !f.onlyPairs { // a pair has no rules of a bad sector
 		f.files.write(r.t, r.dir)
 		codec, err := wal.NewCodec(wal.CodecOptions{Keys: wal.KeyFile(keyFile)})
 		require.NoError(r.t, err)

@@ -20,8 +20,12 @@ import (
 const (
 	dataDir = "data" // all files of the owner
 	copyDir = "copy" // the backup of the log
-	outFile = "out"
-	newDir  = "new"
+)
+
+// The names under which walctl keeps old bytes and files.
+const (
+	savedPrefix = ".repaired-"
+	asidePrefix = ".replaced-"
 )
 
 // A tree has the contents of files by their paths. The path of a directory ends in a slash. A tree never changes.
@@ -119,6 +123,13 @@ func (f tree) with(name, content string) tree {
 func (f tree) without(name string) tree {
 	f = maps.Clone(f)
 	maps.DeleteFunc(f, func(n, _ string) bool { return n == name || strings.HasPrefix(n, name+"/") })
+	return f
+}
+
+// withoutAside leaves out the files that walctl has replaced, as an operator does who has no more use for them.
+func (f tree) withoutAside() tree {
+	f = maps.Clone(f)
+	maps.DeleteFunc(f, func(name, _ string) bool { return strings.Contains(name, "/"+asidePrefix) })
 	return f
 }
 
