@@ -4,14 +4,18 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
+	"github.com/tidemark/tidemark/wal/machine"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -54,6 +58,28 @@ func TestSaveFreesADiskThatOthersHaveFilled(t *testing.T) {
 		require.Less(t, s.disk.Used(), full*2/3)
 		s.do("a=1")
 		s.survives()
+	})
+}
+
+func TestErrorNamesALackOfInodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := waltest.New(4096)
+		disk.SetLimit(64 << 20)
+		faulty := memfs.NewFaulty(disk.FS())
+		m, err := machine.Open("db", newTable, &machine.Options{Log: wal.Options{FS: faulty, Logger: quiet}})
+		require.NoError(t, err)
+		defer m.Close()
+		faulty.Set(memfs.Fault{Sticky: true, Err: syscall.ENOSPC, Match: func(c vfs.Call) bool { return c.Op == vfs.Create }})
+		for err == nil {
+			_, err = m.Do(t.Context(), []byte(row(1, 10_000)))
+		}
+		for _, err := range []error{err, m.Save(t.Context())} {
+			require.ErrorIs(t, err, wal.ErrNoSpace)
+			require.ErrorContains(t, err, "inodes")
+		}
+		faulty.Clear()
+		do(t, m, row(1, 10_000))
+		require.NoError(t, m.Save(t.Context()))
 	})
 }
 

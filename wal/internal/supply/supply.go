@@ -12,6 +12,7 @@ import (
 	"math"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -300,10 +301,24 @@ func (s *Supply) make(need int64, fill fillFunc) (*segment.Writer, error) {
 		w, err = s.create(size, fill)
 	}
 	if err != nil {
-		return nil, noSegment(err)
+		return nil, noSegment(s.noteInodes(err, size))
 	}
 	s.noteMade(w)
 	return w, nil
+}
+
+// noteInodes adds the likely cause to err, if a disk with plenty of free bytes had no space for a new file of that size.
+func (s *Supply) noteInodes(err error, size int64) error {
+	const plenty = 1 << 20 // bytes; a file system may refuse its last blocks
+	if !errors.Is(err, syscall.ENOSPC) {
+		return err
+	}
+	space, unknown := vfs.SpaceOf(s.dir, s.path)
+	if unknown != nil || space.Free < size+plenty {
+		return err
+	}
+	return fmt.Errorf("%w, although the disk has %d bytes free. It may lack inodes: see df -i, and delete files of other programs",
+		err, space.Free)
 }
 
 // create makes a segment of size bytes in a new file. First it removes the file that a failed
