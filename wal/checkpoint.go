@@ -104,7 +104,8 @@ func (l *Log) checkpoint(dir string, s Sidecar) (last LSN, err error) {
 	if dir == "" {
 		return 0, fmt.Errorf("wal: the directory of the checkpoint has no name: %w", fs.ErrInvalid)
 	}
-	if err := l.refusePart(dir); err != nil {
+	stopped, err := l.admitCopy(dir)
+	if err != nil {
 		return 0, err
 	}
 	if dir, err = l.fs.Abs(dir); err != nil {
@@ -119,7 +120,7 @@ func (l *Log) checkpoint(dir string, s Sidecar) (last LSN, err error) {
 	case <-l.copying.quit:
 		return 0, ErrClosed
 	}
-	last, err = l.copyTo(dir, s)
+	last, err = l.copyTo(dir, s, stopped)
 	switch {
 	case err == nil, errors.Is(err, ErrNoSpace):
 		return last, err
@@ -131,9 +132,23 @@ func (l *Log) checkpoint(dir string, s Sidecar) (last LSN, err error) {
 	return 0, fmt.Errorf("wal: checkpoint in %s: %w", dir, err)
 }
 
-// refusePart returns an error if a checkpoint in dir would lack a part of the owner's state.
-func (l *Log) refusePart(dir string) error {
-	if l.copying.forTool || inner.Of(l).IsRestCopied(dir) {
+// admitCopy returns an error if a checkpoint in dir would lack a part of the owner's state. stopped returns ErrClosed once that
+// checkpoint must end: after Close, or when the owner no longer copies the rest.
+func (l *Log) admitCopy(dir string) (stopped func() error, err error) {
+	if !inner.Of(l).IsRestCopied(dir) {
+		return l.copying.stopped, l.refusePart()
+	}
+	return func() error {
+		if !inner.Of(l).IsRestCopied(dir) {
+			return ErrClosed
+		}
+		return l.copying.stopped()
+	}, nil
+}
+
+// refusePart returns an error if a part of the owner's state lies outside of the log.
+func (l *Log) refusePart() error {
+	if l.copying.forTool {
 		return nil
 	}
 	metas, err := l.innerMetas()
@@ -173,7 +188,7 @@ func (l *Log) innerMetas() ([][]byte, error) {
 }
 
 // copyTo locks dir, and writes the checkpoint.
-func (l *Log) copyTo(dir string, s Sidecar) (last LSN, err error) {
+func (l *Log) copyTo(dir string, s Sidecar, stopped func() error) (last LSN, err error) {
 	if err := findTarget(l.fs, dir, s); err != nil {
 		return 0, err
 	}
@@ -184,7 +199,7 @@ func (l *Log) copyTo(dir string, s Sidecar) (last LSN, err error) {
 	defer lock.Close() // nothing was written to it
 	lock.LimitPerm(vfs.Private)
 	src := copier.Source{FS: l.fs, Dir: l.dir, Image: l.imageBeside, Live: true, Sidecar: kind.Sidecar(s), Codec: l.codec,
-		MayLink: !l.copying.forTool, Stopped: l.copying.stopped, Logger: l.logger}
+		MayLink: !l.copying.forTool, Stopped: stopped, Logger: l.logger}
 	if l.viewer == nil {
 		resume := l.tail.Supply().PauseRemovals()
 		defer resume()

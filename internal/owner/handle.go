@@ -58,5 +58,6 @@ func HoldRefusal(h *Handle) error { return h.noHolds }
 func Attend(log Log) { InnerOf(log).Attend() }
 
 // CopiesRest promises a wal.Log that the caller copies the state outside of it, such as a machine's store. Without that promise,
-// a checkpoint of such a log fails. It holds for a checkpoint in dir, until the call of end.
+// a checkpoint of such a log fails. It holds for a checkpoint in dir, until the call of end. That call also ends such a
+// checkpoint with wal.ErrClosed, if it still runs.
 func CopiesRest(log Log, dir string) (end func()) { return InnerOf(log).CopiesRest(dir) }

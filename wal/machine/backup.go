@@ -27,7 +27,8 @@ import (
 //
 // The errors are those of copyStore, a panic included, those of [wal.Log.Checkpoint] and [Machine.Err], and:
 //   - [fs.ErrExist]: dir has a backup. A store and its log cannot change in one step, so use a new directory.
-//   - [wal.ErrNoSpace], [wal.ErrClosed]: a full disk or a Close could not wait for the copy of a store.
+//   - [wal.ErrNoSpace]: a full disk could not wait for the copy of a store.
+//   - [wal.ErrClosed]: a Close has ended the copy of a store or of the log.
 //   - [wal.ErrNotReady]: another Checkpoint copies the stores. Try again later.
 //   - [wal.ErrUnreadable]: the log has a bad sector. Call Save on each machine with records there, and
 //     [streams.Set.Rewrite] on a set. Then try again.
@@ -117,7 +118,7 @@ type backup struct {
 var errCopying = fmt.Errorf("%w: a Checkpoint of the stores runs, try again later", wal.ErrNotReady)
 
 func (b *backup) run() error {
-	m, d := b.machine, b.machine.disk
+	d := b.machine.disk
 	if !d.copying.CompareAndSwap(false, true) {
 		return errCopying
 	}
@@ -135,8 +136,28 @@ func (b *backup) run() error {
 		}
 	}
 	defer d.saving.Unlock()
-	defer owner.CopiesRest(m.log.files(), b.dir)()
-	return m.log.checkpoint(b.dir)
+	return b.copyLog()
+}
+
+// copyLog requires disk.saving, and keeps it. A Close ends the copy, and then waits until the copy has noticed that.
+func (b *backup) copyLog() error {
+	m, ended := b.machine, make(chan error, 1)
+	endPromise := owner.CopiesRest(m.log.files(), b.dir)
+	go func() { ended <- m.log.checkpoint(b.dir) }()
+	var cause error
+	select {
+	case err := <-ended:
+		endPromise()
+		return err
+	case <-m.closing:
+		cause = m.closedInCopy()
+	case cause = <-m.disk.endCopy:
+	}
+	endPromise()
+	if err := <-ended; err == nil { // the copy was already complete
+		return nil
+	}
+	return cause
 }
 
 // checkNew refuses to pair new copies of stores with an earlier copy of the log. A crash would leave neither backup.
@@ -189,6 +210,19 @@ func (d *disk) seizeSaving(cause error) {
 	select {
 	case d.saving <- struct{}{}:
 	case d.yield <- cause:
+	}
+}
+
+// seizeToClose is seizeSaving, but also ends a backup that copies the log.
+func (d *disk) seizeToClose(cause error) {
+	for {
+		select {
+		case d.saving <- struct{}{}:
+			return
+		case d.yield <- cause:
+			return
+		case d.endCopy <- cause:
+		}
 	}
 }
 

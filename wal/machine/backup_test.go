@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/machine"
 	"github.com/tidemark/tidemark/wal/streams"
@@ -40,8 +42,14 @@ func withBanks(t *testing.T, test func(*testing.T, *banks)) {
 
 func startBanks(t *testing.T, disk *waltest.Disk, dir string, log wal.Options, inSet bool) *banks {
 	t.Helper()
+	log.FS = disk.FS()
+	return startBanksOnFS(t, disk, dir, log, inSet)
+}
+
+// startBanksOnFS is startBanks with log.FS, which must lead to disk.
+func startBanksOnFS(t *testing.T, disk *waltest.Disk, dir string, log wal.Options, inSet bool) *banks {
+	t.Helper()
 	b := &banks{t: t, disk: disk, dir: dir, log: log, opts: machine.Options{SaveAfter: 1, MaxUnsaved: 200}}
-	b.log.FS = disk.FS()
 	t.Cleanup(b.close)
 	if !inSet {
 		b.opts.Log = b.log
@@ -264,6 +272,38 @@ func TestCloseEndsTheCopyOfAStore(t *testing.T) {
 			}
 			require.ErrorIs(t, err, wal.ErrClosed)
 			b.hasNoBackup()
+		})
+	}
+}
+
+func TestCloseEndsTheCopyOfTheLog(t *testing.T) {
+	for _, paid := range []int{0, 1} {
+		onBoth(t, func(t *testing.T, s *site) {
+			resume := make(chan struct{})
+			log := s.opts.Log
+			log.FS = vfs.Wrap(s.disk.FS(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
+				if c.Op == vfs.Lock && strings.Contains(c.Name, "backup") {
+					<-resume
+				}
+				return do(int(c.Size))
+			})
+			b := startBanksOnFS(t, s.disk, "db", log, s.inSet)
+			copied, closed := make(chan error, 1), make(chan error, 1)
+			go func() { copied <- b.checkpoint(b.copyStore) }()
+			synctest.Wait()
+			b.pay(0, paid)
+			m := b.first()
+			if paid > 0 { // its save must not wait, even if the Checkpoint is that of another shard
+				m = b.last()
+			}
+			go func() { closed <- m.Close() }()
+			synctest.Wait()
+			close(resume)
+			require.ErrorIs(t, <-copied, wal.ErrClosed)
+			require.NoError(t, <-closed)
+			require.Zero(t, m.Stats().Unsaved)
+			_, err := s.disk.Stat("backup/log/FRONT")
+			require.ErrorIs(t, err, fs.ErrNotExist)
 		})
 	}
 }

@@ -28,6 +28,7 @@ type disk struct {
 
 	saving  chansync.Mutex // held during a save, and by a checkpoint of stores
 	yield   chan error     // while a checkpoint copies a store, it gives disk.saving to a sender, and fails with that error
+	endCopy chan error     // while that checkpoint copies the log, it fails with a sender's error, and then unlocks disk.saving
 	copying atomic.Bool    // a checkpoint has disk.saving, or waits for it
 	reliefs atomic.Uint64  // that have ended
 
@@ -52,7 +53,8 @@ func lockDisk(m *core) (*disk, error) {
 	set := m.opts.Set
 	d := disks.bySet[set]
 	if d == nil {
-		d = &disk{set: set, names: map[string]*core{}, saving: chansync.NewMutex(), yield: make(chan error), mu: chansync.NewMutex(), shares: map[*core]int64{}}
+		d = &disk{set: set, names: map[string]*core{}, saving: chansync.NewMutex(), yield: make(chan error), endCopy: make(chan error),
+			mu: chansync.NewMutex(), shares: map[*core]int64{}}
 		d.log = inner.Of(m.log.files())
 		d.reserve = newSaveRoom(d.log, &m.opts)
 	}

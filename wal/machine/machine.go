@@ -129,7 +129,7 @@ func (m *Machine[S, R]) Err() error {
 
 // Close waits for the calls and views that are under way, also for cancelled calls. It finishes a save that has begun or
 // is due, so that a program with short runs saves too. Then it closes the log. It closes neither a set nor a Store.
-// A [Machine.Checkpoint] that copies a store fails, and Close does not wait for that copy.
+// Close ends a [Machine.Checkpoint] with stores, also while that copies the log. It does not wait for the copy of a store.
 //
 // The error is that of [wal.Log.Close]. Further calls return the same result.
 func (m *Machine[S, R]) Close() error { return m.close() }

@@ -92,7 +92,7 @@ func (m *core) lockAndSave() {
 	select {
 	case m.disk.saving <- struct{}{}:
 	case <-m.closing:
-		m.disk.seizeSaving(m.closedInCopy())
+		m.disk.seizeToClose(m.closedInCopy())
 	}
 	m.mu.Lock()
 	demand := m.mu.demand
