@@ -224,6 +224,8 @@ type Options struct {
 	// FirstSegmentSize is the size in bytes of the first segment after Open, from MinSegmentSize
 	// to SegmentSize. The default is 128 KiB. If it is set, only live data makes later segments
 	// larger. For segments of one size on a roomy disk, set it to SegmentSize.
+	//
+	// The small segment of [Log.Reclaim] has at most 128 KiB. The later ones then grow from that size.
 	FirstSegmentSize int64
 
 	// GrowTo lets a full segment grow in place up to so many bytes, but not above SegmentSize.

@@ -72,6 +72,19 @@ func TestReclaimFreesAnEmptiedLog(t *testing.T) {
 	})
 }
 
+func TestReclaimFreesALogWithALargeFirstSegment(t *testing.T) {
+	eachRun(t, Options{FirstSegmentSize: 8 << 20}, func(t *testing.T, l *testLog) {
+		l.truncateFront(31)
+		l.reclaim()
+		l.takesAtMost(emptied)
+		l.append("next")
+		l.settleFront()
+		l.settle()
+		l.takesAtMost(emptied)
+		l.reopen().has("next")
+	})
+}
+
 func TestRotateAndTruncateFrontFreeTheNewestSegment(t *testing.T) {
 	eachRun(t, Options{}, func(t *testing.T, l *testLog) {
 		require.NoError(t, l.Rotate())

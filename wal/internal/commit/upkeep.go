@@ -91,9 +91,6 @@ func (u Upkeep) replaceNewest(needed LSN) error {
 	return u.Sweep()
 }
 
-// IsLarge reports whether Reclaim replaces a newest segment without records that has room for size bytes.
-func (u Upkeep) IsLarge(size int64) bool { return u.line.supply.IsLarge(size) }
-
 // AwaitRemovals returns once the files of the segments that the log has dropped so far are removed, or ctx has ended. It does
 // not wait for a checkpoint that keeps them.
 func (u Upkeep) AwaitRemovals(ctx context.Context) error { return u.line.supply.AwaitRemovals(ctx) }

@@ -50,7 +50,7 @@ func (l *Log) GainAt(first segment.LSN) (g Gain) {
 	if newest.MayBeginBefore(first) {
 		g.Newest = newest.End.Load()
 	}
-	if l.line.Upkeep().IsLarge(newest.Room()) {
+	if l.line.Upkeep().Supply().HasGrown(newest.Room()) { // the room of Options.FirstSegmentSize is wanted
 		g.Newest = max(g.Newest, newest.Room())
 	}
 	return g

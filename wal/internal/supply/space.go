@@ -111,17 +111,21 @@ func (s *Supply) Review() {
 	}
 }
 
-// StartSmall deletes the unused files, and lets the segments grow from the first size again. On a full disk the segment that
+// StartSmall deletes the unused files, and lets the segments grow from a small size again. On a full disk the segment that
 // is ready stays, since another program may take its space. Only the leader may call StartSmall.
 func (s *Supply) StartSmall() {
 	s.forgetSize()
+	s.mu.Lock()
+	s.mu.least = s.small
+	s.mu.Unlock()
+	s.filled.Store(0) // with early, the old segment would enlarge the one after the small one
 	s.measure()
-	if s.free.Load() >= s.first-s.keep.Load() {
+	if s.free.Load() >= s.small-s.keep.Load() {
 		s.deleteLargeReady()
 	}
 }
 
-// forgetSize deletes the files that are kept for reuse, so that the next segment to be made has the first size.
+// forgetSize deletes the files that are kept for reuse, so that the next segment to be made has the size mu.least.
 func (s *Supply) forgetSize() {
 	s.awaitReady() // it would set the size
 	s.mu.Lock()
@@ -136,8 +140,11 @@ func (s *Supply) deleteLargeReady() {
 	}
 }
 
-// IsLarge reports whether a file of size bytes is worth replacing by one of the first size.
-func (s *Supply) IsLarge(size int64) bool { return size >= growth*s.first }
+// IsLarge reports whether a file of size bytes is worth replacing by a small one.
+func (s *Supply) IsLarge(size int64) bool { return size >= growth*s.small }
+
+// HasGrown reports whether a file of size bytes is large, and also much larger than the first segment.
+func (s *Supply) HasGrown(size int64) bool { return size >= growth*s.first }
 
 // DeleteUnused deletes the segment that is ready if it is large, and the files that are kept for reuse. The removals that are
 // queued keep none either. DeleteUnused does not wait for them: they may be thousands. Only the leader may call it.

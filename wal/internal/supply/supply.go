@@ -47,6 +47,7 @@ type Supply struct {
 	path   string
 	log    segment.LogID
 	first  int64
+	small  int64 // bytes of the segment after StartSmall
 	most   int64
 	always bool
 	early  bool
@@ -68,6 +69,7 @@ type Supply struct {
 		err       error           // of the last makeAhead, until await returns it or drops it
 		nextID    uint64
 		size      int64    // of the newest segment, in bytes; 0: none was made
+		least     int64    // bytes of a new segment, if Limit allows: first, and small once StartSmall has run
 		before    int64    // bytes in the segment before the active one
 		urgent    bool     // MakeAhead has begun the next segment at once, for its zeros
 		spares    []string // paths of the files kept for reuse
@@ -118,12 +120,14 @@ const OpeningRoom = 3 * segment.GroupHeaderSize
 func New(c Config) *Supply {
 	s := &Supply{dir: c.Dir, path: c.Path, log: c.Log, first: cmp.Or(c.Space.First, c.First, FirstSize), most: c.Most, always: c.Always, logger: c.Logger,
 		early: c.Early, space: c.Space, hurry: make(chan struct{}, 1)}
+	s.small = min(s.first, FirstSize)
 	s.spawn = c.Go
 	if s.spawn == nil {
 		s.spawn = func(f func()) { go f() }
 	}
 	s.idle.L = &s.mu
 	s.mu.nextID = c.NextID
+	s.mu.least = s.first
 	s.free.Store(math.MaxInt64)
 	s.keep.Store(c.Space.KeepFree)
 	return s
@@ -139,7 +143,7 @@ func (s *Supply) NextSize(need int64) int64 {
 	case s.mu.ready != nil:
 		return s.mu.ready.Header().Size
 	case s.mu.preparing: // its size is not known yet
-		return min(s.Limit(need), max(s.first, growth*need))
+		return min(s.Limit(need), max(s.mu.least, growth*need))
 	}
 	return s.sizeFor(need)
 }
@@ -159,7 +163,7 @@ func (s *Supply) sizeFor(need int64) int64 {
 	default:
 		size = max(growth*size, min(fastGrowth*size, fastMost))
 	}
-	return min(s.Limit(need), max(s.first, size, growth*need))
+	return min(s.Limit(need), max(s.mu.least, size, growth*need))
 }
 
 // Take is Prepare, and returns the segment. The caller owns it.
