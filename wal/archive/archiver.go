@@ -248,19 +248,52 @@ func (a *Archiver) Sync(ctx context.Context) error {
 
 func (a *Archiver) sync(ctx context.Context) error {
 	var tip piece
-	look := func(context.Context) error { tip = a.writer.tip; return nil }
-	err := a.flush(ctx, look)
-	if err == nil && tip.Pending.First != 0 && sleep(ctx, proofTime) == nil {
-		err = a.upload(ctx, true, look)
-	}
-	if err == nil && tip.Partial {
-		err = errors.New("archive: the upload is no point yet, since the log's files do not prove its newest records durable; it becomes one with a later upload")
+	err := a.flush(ctx, func(context.Context) error { tip = a.writer.tip; return nil })
+	if err == nil {
+		err = a.awaitProof(ctx, tip)
 	}
 	if err == nil {
 		err = a.checkNewest(ctx)
 	}
 	return err
 }
+
+// awaitProof uploads again until the archive has a point, and the first LSN that tip waits for. It gives the log proofTime to
+// prove the records for that. It looks often, since a writer in another process may soon drop their segment.
+func (a *Archiver) awaitProof(ctx context.Context, tip piece) error {
+	const lookEvery, mostGaps = 10 * time.Millisecond, 4
+	awaited, deadline, gaps := tip.Pending, time.Now().Add(proofTime), 0
+	look := func(context.Context) error { tip = a.writer.tip; return nil }
+	for tip.Partial || awaited.First != 0 && tip.Pending == awaited {
+		if gaps == mostGaps || sleep(ctx, lookEvery) != nil {
+			break
+		}
+		fork, isLast := tip.Fork, !time.Now().Before(deadline)
+		if err := a.upload(ctx, false, look); err != nil {
+			return err
+		}
+		if tip.Partial && tip.Fork != fork { // the history after a gap needs a proof of its own
+			gaps++
+			deadline = time.Now().Add(proofTime)
+		} else if isLast {
+			break
+		}
+	}
+	switch {
+	case !tip.Partial:
+		return nil
+	case gaps > 0:
+		return errOvertaken
+	}
+	return errUnproved
+}
+
+var (
+	errUnproved = errors.New("archive: the upload is no point yet, since the log's files do not prove its newest records durable. " +
+		"Let the log's program call Sync, and upload again")
+	errOvertaken = errors.New("archive: the upload is no point yet, since the log's program drops its newest records before they can be " +
+		"uploaded. Let that program call archive.Start, which keeps them. Or upload again while it truncates less often")
+)
 
 // proofTime is a little longer than a log takes to prove its newest records durable, except under SyncNone.
 const proofTime = 250 * time.Millisecond

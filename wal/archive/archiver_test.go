@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -297,6 +298,50 @@ func TestRestoredCopyDoesNotDisturbAWriterThatHasGoneOn(t *testing.T) {
 		require.ErrorIs(t, b.upload(), ErrDiverged)
 		a.save(1)
 	})
+}
+
+// syncBesideReclaims returns the result of a first Sync. Meanwhile the log drops all its records every 100 ms, and gets a new
+// one after each pause.
+func (m *machine) syncBesideReclaims(pause time.Duration) error {
+	m.stop()
+	m.link = &link{bucket: newBucket()}
+	ctx, cancel := context.WithCancel(m.t.Context())
+	var program sync.WaitGroup
+	defer program.Wait()
+	defer cancel()
+	m.write(1)
+	program.Go(func() {
+		for ctx.Err() == nil {
+			m.ok(errors.Join(m.TruncateFront(m.LastLSN()+1), m.Reclaim(m.t.Context())))
+			for range 100 * time.Millisecond / pause {
+				m.write(1)
+				time.Sleep(pause)
+			}
+		}
+	})
+	synctest.Wait()
+	m.start()
+	return m.archiver.Sync(m.t.Context())
+}
+
+func TestFollowerGetsAPointBesideAProgramThatReclaims(t *testing.T) {
+	scenario(t, func(t *testing.T, m *machine) {
+		m.ok(m.syncBesideReclaims(25 * time.Millisecond))
+		require.Zero(t, m.archiver.Status().Gaps)
+		require.Regexp(t, "^a2-", m.restores(RestoreOptions{}))
+	}, beside)
+}
+
+func TestFollowerSaysWhyItGetsNoPoint(t *testing.T) {
+	scenario(t, func(t *testing.T, m *machine) {
+		require.ErrorContains(t, m.syncBesideReclaims(100*time.Millisecond), "Let that program call archive.Start")
+	}, beside)
+	scenario(t, func(t *testing.T, m *machine) {
+		m.churn()
+		m.write(1)
+		require.ErrorContains(t, m.archiver.Sync(t.Context()), "call Sync")
+		m.ok(m.upload())
+	}, beside, func(m *machine) { m.logOpts.Sync = wal.SyncNone })
 }
 
 func TestFollowerDoesNotTakeThePlaceOfTheProgram(t *testing.T) {
