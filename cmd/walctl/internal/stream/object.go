@@ -43,6 +43,9 @@ var shapes = []shape{
 // remarks are the fields that walctl dump derives from the bytes or the place of a record. No log stores them.
 var remarks = []string{"decoded", "offset", "op", "time"}
 
+// dataFields are the fields that may be as long as a record.
+var dataFields = []string{"data", "stored", "snapshot", "decoded", "op"}
+
 // field returns a pointer to the field with that name.
 func (o *object) field(name string) any {
 	switch name {
@@ -79,8 +82,8 @@ func (o *object) field(name string) any {
 }
 
 // decode reads the next object. The error is io.EOF if the input ends before it, and io.ErrUnexpectedEOF if it ends
-// inside it.
-func (o *object) decode(in *json.Decoder) error {
+// inside it. text is the input of in.
+func (o *object) decode(in *json.Decoder, text *lines) error {
 	token, err := in.Token()
 	if err != nil {
 		return err
@@ -88,14 +91,14 @@ func (o *object) decode(in *json.Decoder) error {
 	if token != json.Delim('{') {
 		return fmt.Errorf("got %v, want an object", token)
 	}
-	err = o.decodeFields(in)
+	err = o.decodeFields(in, text)
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF
 	}
 	return err
 }
 
-func (o *object) decodeFields(in *json.Decoder) error {
+func (o *object) decodeFields(in *json.Decoder, text *lines) error {
 	seen := map[string]bool{}
 	for {
 		token, err := in.Token()
@@ -110,8 +113,11 @@ func (o *object) decodeFields(in *json.Decoder) error {
 		seen[name] = true
 
 		field := o.field(name)
+		text.beginField(name)
+		err = in.Decode(field)
+		text.beginField("")
 		var wrong *json.UnmarshalTypeError
-		switch err := in.Decode(field); {
+		switch {
 		case errors.As(err, &wrong):
 			return fmt.Errorf("%q cannot be a %s: want LSNs as integers without quotes, and bytes as a string in base64", name, wrong.Value)
 		case err != nil:

@@ -52,7 +52,7 @@ func NewReader(in io.Reader) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.lines = &lines{in: text}
+	r.lines = &lines{in: text, mostData: mostData}
 	r.objects = json.NewDecoder(r.lines)
 	switch head, err = r.lines.first(); {
 	case err == io.EOF:
@@ -171,7 +171,8 @@ func (r *Reader) fill(n int) error {
 
 func (r *Reader) readObject() (p recovery.Piece, isPiece bool, err error) {
 	var l object
-	switch err := l.decode(r.objects); {
+	r.lines.otherBytes = 0
+	switch err := l.decode(r.objects, r.lines); {
 	case err == io.ErrUnexpectedEOF, errors.Is(err, human.ErrHalfCharacter):
 		return p, false, ErrCutOff
 	case err == io.EOF && r.begun:
@@ -229,48 +230,4 @@ func (r *Reader) note(l line) (err error) {
 		_, err = r.Snapshot.Write(l.Snapshot)
 	}
 	return err
-}
-
-// lines passes on a text one line at a time. So its reader is in the line that it counted last.
-type lines struct {
-	in     *bufio.Reader
-	number int    // of the line that rest is in
-	rest   []byte // of a line, or of a part of a long one
-	more   bool   // the line goes on after rest
-	err    error  // follows rest
-}
-
-// fill reads until rest has bytes. It drops a byte-order mark before a line: files may be joined.
-func (l *lines) fill() error {
-	for len(l.rest) == 0 {
-		if l.err != nil {
-			return l.err
-		}
-		l.rest, l.err = l.in.ReadSlice('\n')
-		if !l.more && len(l.rest) > 0 {
-			l.number++
-			l.rest = bytes.TrimPrefix(l.rest, []byte("\ufeff"))
-		}
-		if l.more = l.err == bufio.ErrBufferFull; l.more {
-			l.err = nil
-		}
-	}
-	return nil
-}
-
-// first skips white space, and returns the rest of the line after it.
-func (l *lines) first() (rest []byte, err error) {
-	for len(l.rest) == 0 && err == nil {
-		err = l.fill()
-		l.rest = bytes.TrimLeft(l.rest, " \t\r\n")
-	}
-	return l.rest, err
-}
-
-// Read implements [io.Reader].
-func (l *lines) Read(p []byte) (int, error) {
-	err := l.fill()
-	n := copy(p, l.rest)
-	l.rest = l.rest[n:]
-	return n, err
 }

@@ -47,6 +47,9 @@
 //
 // The reader refuses any other field or combination, except for the remarks of walctl dump. A
 // field that is null or zero counts as absent.
+//
+// A field with the bytes of a record has at most 1.5 GiB of text. The rest of an object has at most
+// 1 MiB, with the white space before it.
 package stream
 
 import (
