@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -51,6 +52,14 @@ func TestHoldBelowTheFirstRecordIsRefused(t *testing.T) {
 	l.truncateFront(16)
 	l.is(11, 15)
 	h.Release()
+}
+
+func TestErrorQuotesOnlyTheBeginningOfALongName(t *testing.T) {
+	l := open(t, Options{FS: memfs.NewMem()}).fill(2)
+	l.truncateFront(2)
+	_, err := l.Hold(strings.Repeat("n", 10<<10), 1)
+	require.ErrorContains(t, err, `"nnn`)
+	require.Less(t, len(err.Error()), 1<<10)
 }
 
 func TestHoldBindsTruncateFrontOnly(t *testing.T) {

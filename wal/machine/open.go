@@ -112,7 +112,7 @@ func (m *Machine[S, R]) open(name string, opts *Options) (*Machine[S, R], error)
 	m.mu.confirmed = map[wal.LSN]*call{}
 	m.advanced.L = &m.mu
 	if err := m.begin(*cmp.Or(opts, &Options{})); err != nil {
-		return nil, fmt.Errorf("machine: open %s: %w", name, m.withRemedy(err))
+		return nil, fmt.Errorf("machine: open %.1024s: %w", name, m.withRemedy(err))
 	}
 	return m, nil
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -237,5 +238,13 @@ func TestUnreadBytesOfASnapshotAreLogged(t *testing.T) {
 		}
 		s.close()
 		require.Equal(t, []string{"unread=1", "unread=40000"}, regexp.MustCompile(`unread=\d+`).FindAllString(lines.String(), -1))
+	})
+}
+
+func TestErrorQuotesOnlyTheBeginningOfALongName(t *testing.T) {
+	onStream(t, "of a stream", func(t *testing.T, s *site) {
+		_, err := machine.Open(strings.Repeat("n", 10<<10), newTable, s.mustOptions())
+		require.ErrorContains(t, err, "a name of 10240 bytes")
+		require.Less(t, len(err.Error()), 2<<10)
 	})
 }

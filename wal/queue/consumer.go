@@ -108,7 +108,7 @@ func (q *Queue) giveUp(name string) error {
 	case q.isClosed():
 		return wal.ErrClosed
 	case c == nil:
-		return fmt.Errorf("%w: %q", ErrNoConsumer, name)
+		return fmt.Errorf("%w: %.80q", ErrNoConsumer, name)
 	}
 	c.cursor.skipTo(q.log.LastLSN() + 1)
 	q.mu.advance()

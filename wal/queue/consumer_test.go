@@ -239,6 +239,17 @@ func TestAConsumerKeepsItemsFromItsCreationToItsDeletion(t *testing.T) {
 	})
 }
 
+func TestErrorQuotesOnlyTheBeginningOfALongName(t *testing.T) {
+	run(t, queue.Options{}, func(t *testing.T, r *rig) {
+		long := strings.Repeat("n", 10<<10)
+		_, refused := r.Consumer(long)
+		for _, err := range []error{refused, r.DeleteConsumer(long)} {
+			require.ErrorContains(t, err, `"nnn`)
+			require.Less(t, len(err.Error()), 1<<10)
+		}
+	})
+}
+
 func TestBadAndSurplusConsumersAreRefused(t *testing.T) {
 	run(t, queue.Options{}, func(t *testing.T, r *rig) {
 		for _, name := range []string{"", "a\nb", "\xff", strings.Repeat("n", 65)} {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 
+	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -32,7 +33,10 @@ func (st *Stream) failAt(lsn LSN, err error) error {
 	return st.fail(fmt.Errorf("LSN %d: %w", lsn, err))
 }
 
-func named(name string, err error) error { return fmt.Errorf("stream %q: %w", name, err) }
+// named quotes each legal name whole, and only the beginning of a longer one.
+func named(name string, err error) error {
+	return fmt.Errorf("stream %.*q: %w", streamop.MaxName, name, err)
+}
 
 func below(lsn, first LSN) error {
 	return fmt.Errorf("%w: LSN %d, want at least %d", wal.ErrTruncated, lsn, first)

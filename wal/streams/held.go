@@ -34,7 +34,7 @@ func (s *Set) holder() string {
 	}
 	for _, h := range s.log.Holds() {
 		if h.LSN <= s.log.FirstLSN() {
-			return fmt.Sprintf("the hold %q", h.Name)
+			return fmt.Sprintf("the hold %.200q", h.Name)
 		}
 	}
 	return ""

@@ -203,6 +203,18 @@ func TestStreamThatItsOwnBatchDeletesLeavesItsNameFree(t *testing.T) {
 	})
 }
 
+func TestErrorQuotesOnlyTheBeginningOfALongName(t *testing.T) {
+	w := newWorld(t, wal.Options{})
+	long := strings.Repeat("n", 10*kib)
+	w.ok(second(w.Log().Hold(long, 1)))
+	w.ok(w.fill("a", 50, kib).Delete())
+	for _, err := range []error{second(w.Create(long, 1)), second(w.OpenOrCreate(long, 1)), second(w.Stream(long)), w.Rewrite(never)} {
+		require.ErrorContains(t, err, `"nnn`)
+		require.Less(t, len(err.Error()), kib)
+	}
+	require.ErrorContains(t, second(w.Stream(long[:255])), long[:255])
+}
+
 func TestBadInputIsRefused(t *testing.T) {
 	w := newWorld(t, wal.Options{MaxRecordSize: 6 * kib})
 	a, b := w.add("a", "a1"), w.add("b")

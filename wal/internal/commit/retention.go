@@ -104,7 +104,7 @@ func (r *retention) firstSafe(f front) LSN {
 // hold adds a hold, or returns chain.ErrTruncated.
 func (r *retention) hold(name string, lsn LSN, f front) (*HoldInfo, error) {
 	if first := r.firstSafe(f); lsn < first {
-		return nil, fmt.Errorf("hold %q: %w", name, chain.Below(lsn, first))
+		return nil, fmt.Errorf("hold %.200q: %w", name, chain.Below(lsn, first))
 	}
 	if r.holds == nil {
 		r.holds = map[*HoldInfo]bool{}
