@@ -67,6 +67,14 @@ func (i incident) provable(r *rig) state {
 
 // provableOfPair leaves out what one of the damages hides by itself.
 func (i incident) provableOfPair(r *rig) state {
+	isFront := func(part incident) bool { return path.Base(part.path) == "FRONT" }
+	shortensEnd := func(part incident) bool {
+		isOuter := part.path == i.files.segments(i.log)[0] || part.path >= newestSegment(i.files, i.log)
+		return part.damage.shortens && isSegment(part.path) && isOuter
+	}
+	if slices.ContainsFunc(i.parts, isFront) && slices.ContainsFunc(i.parts, shortensEnd) {
+		return newState() // only FRONT says where a log begins, and where a closed one has ended
+	}
 	want, other := i.parts[0].provable(r), i.parts[1].provable(r)
 	want.records = maps.Clone(want.records)
 	want.metas = maps.Clone(want.metas)
@@ -225,7 +233,8 @@ func (j *judge) notBelowStart(c course, got state) {
 			return
 		}
 	}
-	if lacks != nil && j.plain.refusal == nil {
+	opensAnyway := j.parts == nil || j.reader.open(j.damaged.healed(), start{}).refusal == nil // beside a sector, Open checks less
+	if lacks != nil && j.plain.refusal == nil && opensAnyway {
 		j.broken(notBelowStart, c, "a plain start delivers %s. After the remedy, the owner %v", spans(lacks), got)
 	}
 }

@@ -42,9 +42,12 @@ func (r *repairer) repairLossless(ctx context.Context) (_ *target, err error) {
 	var from *copier
 	if o.From != "" {
 		from = &copier{target: t, source: logdir.Dir{FS: r.log.FS, Path: o.From}}
-		if err := checkCopy(r.log.Dir, from.source); err != nil {
-			return nil, err
-		}
+		err = checkCopy(r.log.Dir, from.source)
+	}
+	if err != nil && r.isTaken() { // that has given the log a new id
+		from = nil
+	} else if err != nil {
+		return nil, err
 	}
 	t.drafts, err = draft.Scan(ctx, t.FS, t.Path)
 	if err != nil {

@@ -174,10 +174,15 @@ func (r *repairer) choose(choices []verify.Choice) (*verify.Choice, error) {
 	default:
 		return &choices[at], nil
 	}
-	if r.stage.LastChoice() == consent.String() {
+	if r.isTaken() {
 		return nil, r.opts.OnKept(Kept{})
 	}
 	return nil, fmt.Errorf("repair: no record was given up with %s: %v. To see the choices: %s", consent, why, human.ShellCommand(r.log.Command("repair")))
+}
+
+// isTaken reports whether the last replacement of the log has had the consent of this run.
+func (r *repairer) isTaken() bool {
+	return r.opts.Consent.Step != "" && r.stage.LastChoice() == r.opts.Consent.String()
 }
 
 func errUnreliable(dir string) error {

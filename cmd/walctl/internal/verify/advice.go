@@ -103,7 +103,7 @@ func (v *Result) askServer() Choice {
 
 // withoutRepair returns the choices that lead elsewhere.
 func (v *Result) withoutRepair(a advisor) (choices []Choice) {
-	if a.Loss != nil && !v.log.Keys.HasKeys() && (a.Kind.HasStreams && a.set == nil || a.isOwnerHidden()) {
+	if a.Loss != nil && (a.needsKeys() || a.isOwnerHidden() && !v.log.Keys.HasKeys()) {
 		c := Choice{Step: Keys, Does: "Pass the keys. Without them, walctl cannot see whose records these are, and what they need.",
 			Loses: "nothing", Command: v.log.Command("repair", "-keys", "FILE")}
 		c.only("keys", 0, "you have the program's key file. Put its path in the place of FILE")

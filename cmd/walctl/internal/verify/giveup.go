@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
@@ -54,7 +55,7 @@ func (a advisor) losing(step Step, lost spans, does string) Choice {
 	a.cost(&c, lost)
 	switch {
 	case a.Kind.HasStreams:
-		c.unlisted = a.set == nil && !a.log.Keys.HasKeys() && a.isEncrypted() // with keys, a smaller step may do
+		c.unlisted = a.needsKeys()
 	case a.isOwnerHidden():
 		c.only("no-adapter", 0, "the program uses no adapter. The meta is encrypted, so walctl cannot tell")
 	case a.isOwnerUnknown() && (step != Gaps || !a.sectors.frontHasMeta()):
@@ -97,6 +98,7 @@ func (a advisor) costOfStreams(c *Choice) {
 	c.Loses = spans(c.Lost).String()
 	c.warn("names", a.set.namelessNote())
 	c.warn("stopped", a.set.stoppedNote())
+	c.warn("stopped", strings.Join(a.set.problems, " "))
 }
 
 const notNeeded = "the program does not need the damaged part. A read or a replay fails there"
@@ -222,7 +224,7 @@ func (a advisor) warnOfNewLog(c *Choice) {
 		c.warn("meta", about.LostMeta)
 	}
 	if !a.ended.Exists {
-		c.warn("front", "Without FRONT, truncated records may be back, and nothing shows whether the newest segment is missing.")
+		c.warn("front", "Without FRONT, truncated records may be back, and nothing shows whether the oldest or the newest segments are missing.")
 	}
 	if a.found.endUnknown {
 		c.warn("end", "Nothing says how many records the log has lost at its end.")

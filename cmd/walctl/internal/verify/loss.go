@@ -34,6 +34,7 @@ type Loss struct {
 // readable sums up what a Rescue has found.
 type readable struct {
 	any        bool        // there is something, or something is lost
+	encrypted  bool        // some of it is
 	next       segment.LSN // the LSN after the last record; 0: there is none
 	first      segment.LSN // of the first record or gap
 	records    spans       // that can be read
@@ -51,6 +52,7 @@ type readable struct {
 
 func (r *readable) add(p recovery.Piece) {
 	r.any = true
+	r.encrypted = r.encrypted || p.Codec&segment.CodecEncrypted != 0
 	r.first = cmp.Or(r.first, p.LSN)
 	switch p.Kind {
 	case recovery.PieceRecord:
@@ -136,7 +138,7 @@ func lossOf(ctx context.Context, log content.Log, cfg recovery.Config, found rea
 
 // findHidden finds the whole records that the owner's open log cannot read.
 func (l *Loss) findHidden(ctx context.Context, cfg recovery.Config) {
-	o := wal.Options{FS: cfg.FS, ReadOnly: true, Codec: keyring.AsStored, PassDamage: l.Kind.OnDamage == kind.Passes || l.start.Refusal() != nil}
+	o := wal.Options{FS: cfg.FS, ReadOnly: true, Codec: keyring.AsStored, PassDamage: l.Kind.OnDamage == kind.Passes}
 	owner.Grant(&o, owner.Tool)
 	log, err := wal.Open(cfg.Dir, &o)
 	if err != nil { // then the owner reads nothing at all
@@ -208,7 +210,10 @@ func (l Loss) startBesideDamage() Outlook {
 	return outlook
 }
 
-func (l Loss) isEncrypted() bool { return l.ended.Front.Codecs&segment.CodecEncrypted != 0 }
+// needsKeys reports whether walctl lacks the keys to a set. It then cannot say what a step costs.
+func (l Loss) needsKeys() bool {
+	return l.Kind.HasStreams && l.found.encrypted && !l.log.Keys.HasKeys()
+}
 
 // isOwnerUnknown reports whether the damage may have taken all metas, and with them the name of the log's owner.
 func (l Loss) isOwnerUnknown() bool {

@@ -42,6 +42,9 @@ func (v *Result) Notes() (n Notes, err error) {
 		n = append(n, content.UncheckedNote(v.unchecked))
 	}
 	err = v.noteOthers(&n)
+	if v.snapshot != nil {
+		n.addf("The raft node does not start: %v. %s", v.snapshot, v.snapshot.Advice())
+	}
 	v.noteOpen(&n)
 	return n, err
 }
@@ -126,9 +129,6 @@ func (v *Result) noteOwner(n *Notes) {
 // noteContent is about what a log holds whose own files are in order.
 func (v *Result) noteContent(n *Notes) {
 	v.noteMark(n)
-	if v.snapshot != nil {
-		n.addf("%s", v.snapshot.Advice())
-	}
 	if v.Set != nil {
 		n.addf("The set has %s with %s, and all can be read.",
 			words.Count(v.Set.stats.Streams, "stream"), words.Count(v.Set.stats.Records, "record"))

@@ -40,7 +40,7 @@ func FindUnreadable(ctx context.Context, log content.Log, drafts *draft.Dir, cos
 		return nil, err
 	}
 	u.opens = u.startOfOwner() == Starts
-	u.findHidden(ctx, cfg)
+	u.findHidden(ctx, disk.Config())
 	for _, span := range u.inSectors() { // zeros at the end look like a log that has ended there
 		u.found.missing = u.found.missing.with(span.First, span.Last)
 		u.found.endUnknown = u.found.endUnknown || span.Last == recovery.Unknown
@@ -75,6 +75,8 @@ func startBesideSectors(log content.Log, live bool, k *kind.Kind, found readable
 		return Refuses, err
 	case k.HasStreams:
 		return startOfSet(log)
+	case found.damaged != nil && (k.OnDamage == kind.Replays || k.OnDamage == kind.Refuses): // it may not read that far
+		return MayStart, nil
 	case found.missing == nil, k.OnDamage == kind.Passes:
 		return Starts, nil
 	}
@@ -92,6 +94,9 @@ func startOfSet(log content.Log) (Outlook, error) {
 	}
 	defer set.Close() // it was only read
 	for _, st := range set.Streams() {
+		if errors.As(content.CheckGroupSnapshot(log.Config(), st), new(*content.SnapshotError)) { // the other groups start
+			return MayStart, nil
+		}
 		root, err := machinefmt.ParseRoot(st.Meta())
 		if err != nil {
 			continue

@@ -84,6 +84,9 @@ func Run(ctx context.Context, log content.Log, o Options) (*Result, error) {
 	if err == nil && v.IsDamaged() {
 		err = v.findGaps(ctx, o.Visit)
 	}
+	if err == nil && v.sectors == nil && failed.Load() { // the examination has ended at other damage
+		err = v.findSectors(ctx, nil)
+	}
 	if err == nil {
 		err = v.foresee(ctx)
 	}
@@ -123,7 +126,19 @@ func (v *Result) foresee(ctx context.Context) error {
 	case v.IsDamaged(), v.snapshot != nil:
 		v.outlook = Refuses
 	}
+	if v.IsDamaged() && v.outlook != Refuses && v.kind.Sidecar.Named != nil {
+		v.checkSnapshotBesideDamage()
+	}
 	return nil
+}
+
+// checkSnapshotBesideDamage checks the snapshot file of a damaged log that still opens.
+func (v *Result) checkSnapshotBesideDamage() {
+	cfg := v.log.Config()
+	plan, err := recovery.Examine(cfg)
+	if err == nil && errors.As(content.CheckSnapshot(cfg, plan), &v.snapshot) {
+		v.outlook = Refuses
+	}
 }
 
 // Outlook says whether the owner starts with the log as it is.
