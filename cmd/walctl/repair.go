@@ -53,7 +53,7 @@ does not help, repair says why. You can then try another copy. -from has these l
 repair keeps all that it changes in DIR, under names that the log ignores:
 
   .repaired-TIME    the bytes that it has written over
-  .replaced-N       the files that a choice has replaced. Delete it once the program runs
+  .replaced-N       the log as it was before a choice. Delete it once you no longer need it
   .unreadable-NAME  a file with a bad sector. It keeps other files off that sector
 
 -rebuild, -keep-later and -renumber need space for a copy of the log. The other steps need
@@ -143,7 +143,7 @@ func runRepair(ctx context.Context, out printer, log content.Log, o repair.Optio
 	if err != nil {
 		return exitError, againWithSpace(err)
 	}
-	if err := printFindings(out, result.Result, result.Choices); err != nil {
+	if err := printFindings(out, result.Result, nil, result.Choices); err != nil {
 		return exitError, err
 	}
 	line := newVerdictLine(log.Path, result.Result)

@@ -127,8 +127,8 @@ func TestLossMustBeAccepted(t *testing.T) {
 		require.Equal(t, 0, r.exit, r.errors)
 		require.Contains(t, r.out, want)
 		require.Contains(t, contents(t, fsys, dir), want)
-		require.Contains(t, r.out, "Delete them once you no longer need those: .replaced-1\n")
-		require.Contains(t, string(read(t, fsys, "log/.replaced-1/"+segment.Name(3))), "six")
+		require.Contains(t, r.out, "records that were given up: .replaced-1\n")
+		answers(t, fsys, "recover log/.replaced-1 out", exitCorrupt, "5 records")
 	}
 	require.Contains(t, walctl(threeSegments(t), "", "repair", "-accept-loss", "3-6", "-reuse-lsns", dir).errors, "has lost nothing")
 }

@@ -72,7 +72,7 @@ corrupt.`,
 			if err := t.out.put(line); err != nil {
 				return exitError, err
 			}
-			return verdictExits[line.Verdict], printFindings(t.out, v, v.FirstChoices())
+			return verdictExits[line.Verdict], printFindings(t.out, v, v.StepsOfOpen(), v.FirstChoices())
 		}
 	},
 }
@@ -88,7 +88,7 @@ var verdictExits = map[verify.Verdict]int{
 }
 
 // printFindings prints all but the verdict.
-func printFindings(out printer, v *verify.Result, choices []verify.Choice) error {
+func printFindings(out printer, v *verify.Result, steps verify.Notes, choices []verify.Choice) error {
 	for _, gap := range v.Gaps {
 		if err := out.put(damageOf(gap)); err != nil {
 			return err
@@ -107,7 +107,7 @@ func printFindings(out printer, v *verify.Result, choices []verify.Choice) error
 		}
 	}
 	notes, err := v.Notes()
-	for _, note := range notes {
+	for _, note := range append(notes, steps...) {
 		_ = out.put(noteLine{Note: note}) // the last flush reports the error
 	}
 	if len(choices) > 0 {

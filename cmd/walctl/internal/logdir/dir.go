@@ -1,5 +1,5 @@
 // Package logdir reads the directory of a log: its files, its records, and the gaps between them. The log may
-// be damaged, and a writer may be at work. Nothing here takes a lock or changes a file.
+// be damaged, and a writer may be at work. Only restored.go and hold.go take a lock or change a file.
 //
 // Package recovery says which segments are live, and whether an end is torn or damaged. This package only
 // asks it, and asks again if the writer may have been in the way. A reader that follows does not ask about

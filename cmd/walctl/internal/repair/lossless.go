@@ -39,14 +39,8 @@ func (r *repairer) repairLossless(ctx context.Context) (_ *target, err error) {
 	}
 	t := &target{Dir: dir, dryRun: o.DryRun, onChange: o.OnChange, drafted: map[string][]Change{}}
 	t.saved = savedFile{fsys: dir.FS, dir: dir.Path}
-	var from *copier
-	if o.From != "" {
-		from = &copier{target: t, source: logdir.Dir{FS: r.log.FS, Path: o.From}}
-		err = checkCopy(r.log.Dir, from.source)
-	}
-	if err != nil && r.isTaken() { // that has given the log a new id
-		from = nil
-	} else if err != nil {
+	from, err := r.copierFor(t)
+	if err != nil {
 		return nil, err
 	}
 	t.drafts, err = draft.Scan(ctx, t.FS, t.Path)
@@ -62,10 +56,28 @@ func (r *repairer) repairLossless(ctx context.Context) (_ *target, err error) {
 	if err == nil && t.saved.path != "" {
 		err = o.OnKept(Kept{Saved: t.saved.path})
 	}
-	for i := 0; err == nil && from != nil && i < len(from.left); i++ {
-		err = o.OnLeft(from.left[i])
+	if err != nil || from == nil {
+		return t, err
 	}
-	return t, err
+	for _, left := range from.left {
+		if err := o.OnLeft(left); err != nil {
+			return nil, err
+		}
+	}
+	return t, nil
+}
+
+// copierFor returns nil if the run has no copy of the log.
+func (r *repairer) copierFor(t *target) (*copier, error) {
+	if r.opts.From == "" {
+		return nil, nil
+	}
+	source := logdir.Dir{FS: r.log.FS, Path: r.opts.From}
+	err := checkCopy(r.log.Dir, source)
+	if err != nil && r.isTaken() { // that has given the log a new id
+		return nil, nil
+	}
+	return &copier{target: t, source: source}, err
 }
 
 // maxPasses limits how often a run looks for more to do.

@@ -107,7 +107,7 @@ func (s *Stage) exchange(mark unfinished.Mark, p Plan) (moved int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	old, fresh, err := w.differences(p.Leaves)
+	old, fresh, err := w.differences(p)
 	if err != nil {
 		return 0, err
 	}

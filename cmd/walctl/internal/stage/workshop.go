@@ -60,8 +60,9 @@ func (s *Stage) removeWorkshop() error {
 	return restoremark.Remove(s.outer, s.Path, newbornName, unfinished.Workshop) // the lock removes no directory
 }
 
-// differences returns the names of the old files that go aside, and those of the new files. A file that both logs share stays.
-func (w *Workshop) differences(leaves func(string) bool) (old, fresh []string, err error) {
+// differences returns the names of the old files that go aside, and those of the new files. A file that both logs
+// share goes aside too if something is lost, so that the old log is whole there.
+func (w *Workshop) differences(p Plan) (old, fresh []string, err error) {
 	s := w.stage
 	built, err := s.FS.List(w.Path)
 	if err != nil {
@@ -70,12 +71,12 @@ func (w *Workshop) differences(leaves func(string) bool) (old, fresh []string, e
 	old, err = s.FS.List(s.Path)
 	stays := func(name string) bool {
 		isOwn := name == segment.LockName || name == unfinished.Name || kind.IsGuard(name)
-		return isOwn || logdir.IsSame(s.FS, s.path(name), filepath.Join(w.Path, name))
+		return isOwn || p.Choice == "" && logdir.IsSame(s.FS, s.path(name), filepath.Join(w.Path, name))
 	}
 	fresh = slices.DeleteFunc(built, stays)
 	old = slices.DeleteFunc(old, func(name string) bool {
 		_, isTaken := slices.BinarySearch(fresh, name)
-		return stays(name) || !isTaken && !leaves(name) || !vfs.HasFile(s.FS, s.path(name))
+		return stays(name) || !isTaken && !p.Leaves(name) || !vfs.HasFile(s.FS, s.path(name))
 	})
 	return old, fresh, err
 }

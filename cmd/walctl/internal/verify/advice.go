@@ -54,14 +54,21 @@ func (v *Result) Choices(ctx context.Context, sectors *Unreadable, from string) 
 	case v.hidesRecords:
 		return v.choicesWithoutFront(ctx)
 	}
-	all := append([]Choice{v.fromCopy(), v.askServer()}, v.withoutRepair(a)...)
+	fromCopy, replace := v.fromCopy(), v.replace()
+	if from != "" {
+		fromCopy.Does = "Try another backup. " + from + " has not repaired this."
+		if plan, err := recovery.Examine(recovery.Config{FS: v.log.FS, Dir: from, Live: true}); err == nil && plan.Refusal() == nil {
+			replace.Keeps += ": in " + from + ", " + words.Span(plan.Report.First, plan.Report.Last)
+		}
+	}
+	all := append([]Choice{fromCopy, v.askServer()}, v.withoutRepair(a)...)
 	if a.Loss != nil {
 		all = append(all, a.gaps())
 	}
 	all = append(all, v.start(a))
 	all = append(all, a.giveUps()...)
 	if verdict, _ := v.Verdict(); verdict == Corrupt || verdict == Unknown {
-		all = append(all, v.replace())
+		all = append(all, replace)
 	}
 	return v.order(all), nil
 }
@@ -84,9 +91,12 @@ var errNoHelp = errors.New("that would not help this log")
 
 // fromCopy offers a repair from a copy. Only FRONT says which copy fits.
 func (v *Result) fromCopy() Choice {
-	c := Choice{Step: From, Does: "Take the damaged bytes from a backup. Try this first: it changes nothing else.",
+	c := Choice{Step: From, Does: "Take the damaged bytes from a backup. That changes nothing else.",
 		Keeps: "all records, also those that are newer than the backup", Loses: "nothing", Command: v.log.Command("repair", "-from", "COPY")}
 	c.only("copy", 0, "you have a backup, or another copy of this log. Put its directory in the place of COPY")
+	if v.kind.OnDamage == kind.Passes {
+		c.warn("passed", "A consumer that has already passed the damaged items does not get them.")
+	}
 	_, _, frontErr := v.log.ReadFront()
 	if frontErr != nil || !v.IsDamaged() && (v.hidesRecords || v.Plan.Report.Tail != recovery.TailAmbiguous) {
 		c.Refusal = errNoHelp
@@ -150,7 +160,7 @@ func (v *Result) start(a advisor) Choice {
 		c.Loses = "nothing more"
 	}
 	if v.IsDamaged() {
-		c.warn("stays", "Until the log drops the damaged segment, verify reports it, and a new backup fails.")
+		c.warn("stays", "verify reports the damage, and a new backup fails, until the program has truncated or consumed all records of that segment.")
 	}
 	return c
 }

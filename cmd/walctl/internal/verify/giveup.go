@@ -101,7 +101,7 @@ func (a advisor) costOfStreams(c *Choice) {
 	c.warn("stopped", strings.Join(a.set.problems, " "))
 }
 
-const notNeeded = "the program does not need the damaged part. A read or a replay fails there"
+const notNeeded = "the program neither replays nor reads the damaged part. That would fail"
 
 // costOfStart is cost for a start with the damage.
 func (a advisor) costOfStart(c *Choice) {
@@ -147,7 +147,7 @@ func (a advisor) gaps() Choice {
 
 // rebuild makes a new log of all records. It fills the gaps for an owner that can tell.
 func (a advisor) rebuild() Choice {
-	c := a.losing(Rebuild, a.found.missing, "Make a new log of all records that can be read. They keep their LSNs.")
+	c := a.losing(Rebuild, a.found.missing, "Make a new log of all records that can be read. They keep their LSNs, and backups work again.")
 	a.warnOfNewLog(&c)
 	switch {
 	case a.Kind.HasStreams:
@@ -240,7 +240,14 @@ func (a advisor) endBefore() Choice {
 		a.cost(&c, spans{a.Range}.with(a.found.first, first-1))
 		c.only("saved", first-1, "the program no longer needs the records up to LSN %d", first-1)
 	}
-	c.only("unreferenced", a.Range.First, "no snapshot, replica or consumer has an LSN of %d or more", a.Range.First)
+	if kind.HasState(a.newestMeta()) {
+		c.only("unreferenced", a.Range.First, "no other program has stored an LSN of %d or more. The machine's own snapshot fits", a.Range.First)
+	} else {
+		c.only("unreferenced", a.Range.First, "no snapshot, replica or consumer has an LSN of %d or more", a.Range.First)
+	}
+	if a.renumber().Refusal == nil {
+		c.warn("later", "If the later records do not depend on the lost ones, look at the last choice. It keeps them too.")
+	}
 	if a.outlook == MayStart {
 		c.only("refused", 0, "the program refuses to start as it is")
 	}

@@ -88,10 +88,21 @@ func (v *Result) noteOpen(n *Notes) {
 	default:
 		v.noteContent(n)
 		v.noteCut(n)
-		for _, step := range v.Plan.Steps() {
-			n.addf("Open would: %s", step)
-		}
 	}
+	if verdict, _ := v.Verdict(); verdict == Corrupt && v.outlook == Starts {
+		n.addf("If you have accepted this loss, nothing is left to do.")
+	}
+}
+
+// StepsOfOpen returns what the next Open would change in a log that it accepts.
+func (v *Result) StepsOfOpen() (n Notes) {
+	if v.IsDamaged() || v.isDamagedSet() {
+		return nil
+	}
+	for _, step := range v.Plan.Steps() {
+		n.addf("Open would: %s", step)
+	}
+	return n
 }
 
 // noteSectors says whether the owner opens a log with bad sectors.
@@ -177,6 +188,6 @@ func (v *Result) noteMark(n *Notes) {
 	case v.log.HasMarkedStreams(), v.log.IsMarked() && (k.OnCopy == kind.Stops || k.HasStreams && hasLost):
 		n.addf("The log is a copy, or has given up records. %s", k.Refusal(v.log.Path))
 	case v.log.IsMarked() && hasLost:
-		n.addf("The log is a copy, or has given up records.")
+		n.addf("The log is a copy, or has given up records. Once its program runs, back it up to a new directory.")
 	}
 }

@@ -95,7 +95,8 @@ func noteKept(n *Notes, dir string, names []string) (others []string) {
 	n.addf("The log and its backups do without them, so you may delete them at any time. To repair a flipped bit in one, and print "+
 		"that record: mkdir KEPT && cp %s KEPT/%s; walctl repair -search %d KEPT; walctl cat KEPT LSN",
 		human.ShellWord(filepath.Join(dir, kept[0])), original, segment.MaxData)
-	n.addf("That repair exits with 2, since such a file has only a part of a log. The program has logged the LSN.")
+	n.addf("That repair exits with 2, since such a file has only a part of a log. Ignore its choices. The program has logged the LSN. " +
+		"If it prints no line \"repaired\" about a flipped bit, only a backup has that record.")
 	return others
 }
 
@@ -103,7 +104,8 @@ func noteKept(n *Notes, dir string, names []string) (others []string) {
 func noteAside(n *Notes, names []string) {
 	replaced := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !strings.HasPrefix(name, logdir.AsidePrefix) })
 	if len(replaced) > 0 {
-		n.addf("These directories have files that walctl has replaced. Delete them once you no longer need those: %s", strings.Join(replaced, " "))
+		n.addf("These directories have earlier states of the log, and may have the only copy of records that were given up: %s", strings.Join(replaced, " "))
+		n.addf("To save those records, run \"walctl recover\" on such a directory. Then delete it, since it takes space.")
 	}
 	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return filepath.Ext(name) != segment.QuarantinedExt })
 	if len(names) == 0 {
