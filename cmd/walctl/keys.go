@@ -5,6 +5,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"path/filepath"
 	"strings"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/census"
@@ -66,6 +67,12 @@ func runKeys(ctx context.Context, out printer, log content.Log) (int, error) {
 	})
 	if err != nil {
 		return exitError, err
+	}
+	names, _ := log.FS.List(log.Path) // Keys has listed them
+	for _, name := range names {
+		if strings.HasPrefix(name, logdir.AsidePrefix) {
+			out.warn("keys: %s may have other keys or plain text: run keys on it too, or delete it", filepath.Join(log.Path, name))
+		}
 	}
 	if len(uses) == 0 {
 		out.say("the log has neither records nor metas")

@@ -32,7 +32,7 @@ code are the verdict: see "walctl help verify".
 
 If damage stays, repair lists your choices, the safest first. Each says what it keeps, what
 it loses and what its danger is, and has one command. repair gives up records only if
--accept-loss names exactly the range of such a command. It refuses a step whose result the
+-accept-loss has exactly the value in such a command. It refuses a step whose result the
 owner of the log would refuse.
 
 With -from, repair also takes damaged or unreadable groups, the end of a file that was cut
@@ -75,6 +75,7 @@ is as before, or Open refuses it and names the command.`,
 			"directory `COPY`")
 		flags.Int64Var(&o.Search, "search", 64<<10, "look for a flipped bit in records of up to `BYTES`; "+
 			"512 KiB and more take a minute each")
+		flags.BoolVar(&o.Undo, "undo", false, "first undo a repair or a restore that has not finished")
 		consent := consentFlags(flags)
 		return func(args []string) (_ int, err error) {
 			o.Consent, err = consent()

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/testkit/sample"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -90,11 +91,14 @@ func TestNodeWantsConsentAfterItsFrontWasMadeAgain(t *testing.T) {
 
 // The sample has a repair that was killed after it had moved the old files aside, and some of the new ones in.
 func TestUnfinishedRepairOfTheSampleIsUndone(t *testing.T) {
-	t.Chdir(sample.Unpack(t, "unfinished-1", "3e78d435e881742bcd50a160ce519cfda657a4670e6e00ccc573caf7e73d16ba"))
+	t.Chdir(sample.Unpack(t, "unfinished-1", "b194fcf944cd77035ecfe80bd08dd6fb0acad8ecbbe84f958cbf30c053d003c1"))
 	const command = "repair -accept-loss 42-42 -renumber log"
 	for _, line := range []string{"verify log", "repair log", "recover log out", "append log", "backup log copy", "ls log"} {
-		answers(t, vfs.OS(), line, exitError, "walctl "+command)
+		answers(t, vfs.OS(), line, exitError, "walctl repair -accept-loss 42-42 -renumber "+human.ShellWord(must(vfs.OS().Abs(dir)))) // the sample is a copy
 	}
+	answers(t, vfs.OS(), "repair -accept-loss 42-100 -reuse-lsns log", exitError, "walctl repair -undo log")
+	require.NoError(t, os.CopyFS("other", os.DirFS(dir)))
+	answers(t, vfs.OS(), "repair -undo other", exitCorrupt, "missing: record 42")
 	answers(t, vfs.OS(), command, exitSound, "records 1 to 99")
 }
 

@@ -128,6 +128,7 @@ func TestLossMustBeAccepted(t *testing.T) {
 		require.Contains(t, r.out, want)
 		require.Contains(t, contents(t, fsys, dir), want)
 		require.Contains(t, r.out, "records that were given up: .replaced-1\n")
+		answers(t, fsys, "keys log", exitSound, ".replaced-1 may have other keys or plain text")
 		answers(t, fsys, "recover log/.replaced-1 out", exitCorrupt, "5 records")
 	}
 	require.Contains(t, walctl(threeSegments(t), "", "repair", "-accept-loss", "3-6", "-reuse-lsns", dir).errors, "has lost nothing")

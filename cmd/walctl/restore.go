@@ -29,8 +29,8 @@ again.
 
 DIR must be missing or empty, unless you pass -replace. The files of the old log then go
 to DIR/.replaced-N, and a FILE of -snapshot to FILE.replaced-N. Delete them once you no
-longer need them. Until then the disk needs room for both logs. No program may have the
-log open.
+longer need them. Until then the disk needs room for both logs. Other files in DIR stay,
+unless the backup has one of the same name. No program may have the log open.
 
 The other flags are for an archive. Without any, restore takes the newest point.
 
@@ -135,9 +135,15 @@ func runPutBack(ctx context.Context, out printer, flags *flag.FlagSet, backup co
 	if err != nil {
 		return fmt.Errorf("restore from %s: %w", backup.Path, err)
 	}
+	for _, warning := range done.Warnings {
+		out.warn("restore: %s", warning)
+	}
 	restored := content.Log{Dir: to.Dir, Keys: backup.Keys}
-	if k := restored.Kind(ctx, nil); k.OnCopy == kind.Stops || k.HasStreams {
+	switch k := restored.Kind(ctx, nil); {
+	case k.OnCopy == kind.Stops || k.HasStreams:
 		out.warn("restore: %s", k.Refusal(to.Path))
+	case k.Dependents != nil:
+		out.warn("restore: %s", words.For(k).Loses)
 	}
 	if outside, _ := restored.Outside(ctx); outside != nil && outside != kind.GroupSnapshots {
 		out.warn("restore: the program also needs %s, from the same backup", outside.What)

@@ -50,7 +50,7 @@ var diagram = []row{
 		"internal/format/restoremark internal/format/codec internal/format/kind internal/format/raftfile internal/format/streamop internal/owner internal/vfs recovery segment wal " +
 		"wal/streams cmd/walctl/internal/stage"},
 	{"cmd/walctl/internal/stage", "cmd/walctl/internal/logdir internal/format/holdmark internal/format/kind internal/format/restoremark " +
-		"internal/unfinished internal/vfs recovery segment wal"},
+		"internal/unfinished internal/vfs recovery segment wal internal/format/raftfile"},
 	{"cmd/walctl/internal/verify", "internal/format/holdmark cmd/walctl/internal/content cmd/walctl/internal/logdir cmd/walctl/internal/progress " +
 		"cmd/walctl/internal/words internal/format/restoremark internal/human internal/format/kind internal/format/machinefmt internal/format/raftfile " +
 		"cmd/walctl/internal/draft internal/owner internal/format/queuefmt internal/vfs recovery segment wal wal/streams " +

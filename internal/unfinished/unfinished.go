@@ -33,9 +33,11 @@ const Restoring = "RESTORING"
 type Mark struct {
 	Command []string `json:"command,omitempty"` // its words; nil: it is a call of the library
 	In      string   `json:"in,omitempty"`      // its working directory
+	Dir     string   `json:"dir,omitempty"`     // the word of the command that names the directory
 	Choice  string   `json:"choice,omitempty"`  // what the operator has agreed to; "": the command loses nothing
 
 	Replaces bool     `json:"replaces,omitempty"` // the directory had a log before
+	Outside  bool     `json:"outside,omitempty"`  // the command also changes a file elsewhere, which an undo does not bring back
 	Aside    string   `json:"aside,omitempty"`    // name of the directory to which the old files go
 	New      []string `json:"new,omitempty"`      // the new files, once all old ones are aside
 }
@@ -70,7 +72,23 @@ func Check(fsys vfs.FS, dir string, names []string) error {
 	if err != nil {
 		return fmt.Errorf("a command that changes %s has not finished: %w", dir, err)
 	}
+	if abs, err := fsys.Abs(dir); err == nil {
+		mark.moveTo(abs)
+	}
 	return &Error{dir, mark}
+}
+
+// moveTo lets the command name the directory at the absolute path dir. That may be a copy, or have moved.
+func (m *Mark) moveTo(dir string) {
+	for at, word := range slices.Backward(m.Command) {
+		if word != m.Dir {
+			continue
+		}
+		if filepath.Clean(word) != dir && filepath.Join(m.In, word) != dir {
+			m.Command[at] = dir
+		}
+		return
+	}
 }
 
 // CheckCopy is [Check] for a checkpoint or a restore, which takes over the work of another one.

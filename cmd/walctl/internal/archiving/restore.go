@@ -113,6 +113,7 @@ func (r *restorer) restore(store archive.Store, bar *progress.Bar, done *Restore
 	if err != nil {
 		return err
 	}
+	r.opts.Target.Outside = snapshot.path != ""
 	done.Aside, err = r.opts.Target.Fill(func(w *stage.Workshop) (err error) {
 		o := r.options(w.FS, bar)
 		o.Snapshot = snapshot.writer()

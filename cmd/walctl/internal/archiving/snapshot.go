@@ -59,9 +59,9 @@ func (s *snapshotFile) writer() func(wal.LSN, io.Reader) error {
 func (s *snapshotFile) place(w *stage.Workshop) error {
 	fsys, dir := s.target.FS, filepath.Dir(s.path)
 	switch isBesideLog := isWithin(fsys, dir, s.target.Path) && isWithin(fsys, s.target.Path, dir); {
-	case s.path == "", isBesideLog && !s.written:
+	case s.path == "":
 		return nil
-	case isBesideLog: // it moves with the log
+	case isBesideLog && s.written: // it moves with the log
 		return fsys.RenameNew(s.temp(), filepath.Join(w.Path, filepath.Base(s.path)))
 	}
 	for n := 1; vfs.HasFile(fsys, s.path); n++ {

@@ -75,10 +75,7 @@ func (r *repairer) edit(t *target, k *kind.Kind, c *verify.Choice, w *stage.Work
 	if err := reopen(w.Dir, o, k); err != nil {
 		return err
 	}
-	if err := w.MarkRestored(); err != nil {
-		return err
-	}
-	return r.markDependents(k)
+	return w.MarkRestored()
 }
 
 // reopen opens and closes the log in dir, for its owner.
@@ -148,23 +145,6 @@ func (r *repairer) editSet(c *verify.Choice, dir logdir.Dir) error {
 		err = st.TruncateBack(c.Lost[0].First - 1)
 	}
 	return errors.Join(err, set.Close())
-}
-
-// markDependents marks the logs that lose records together with this one. If the step is undone, they only ask for a needless consent.
-func (r *repairer) markDependents(k *kind.Kind) error {
-	if k.Dependents == nil {
-		return nil
-	}
-	dir, err := r.log.FS.Abs(r.log.Path)
-	if err != nil {
-		return err
-	}
-	for _, log := range k.Dependents(r.stage.FS, dir) {
-		if err := restoremark.Set(r.stage.FS, log); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // share gives the workshop the files of the log, with the drafts in the place of those that have bad sectors.

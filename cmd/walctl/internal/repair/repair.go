@@ -31,6 +31,7 @@ type Options struct {
 	From    string         // the directory of a copy of the log; "": there is none
 	Search  int64          // look for a flipped bit in records of up to so many bytes
 	Consent verify.Consent // zero: give up nothing
+	Undo    bool           // undo the work of another command that has not finished
 
 	Command  []string // the words of the command line
 	Progress progress.Display
@@ -114,9 +115,9 @@ func (r *repairer) onlyJudge(ctx context.Context) (Result, error) {
 	return Result{v, verify.Offered(choices)}, err
 }
 
-// mayUndo reports whether this run may undo unfinished work. Without a consent, it must not cancel what the operator has chosen.
+// mayUndo reports whether this run may undo unfinished work. It cancels nothing else that the operator has chosen.
 func (r *repairer) mayUndo(mark unfinished.Mark) bool {
-	return mark.Replaces && !r.opts.DryRun && (mark.Choice == "" || r.opts.Consent.Step != "")
+	return mark.Replaces && !r.opts.DryRun && (r.opts.Undo || mark.Choice == "" || mark.Choice == r.opts.Consent.String())
 }
 
 func (r *repairer) loop(ctx context.Context) (Result, error) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/internal/format/raftfile"
 	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -19,6 +20,7 @@ type Target struct {
 	logdir.Dir
 	Command []string // the words of the command
 	Replace bool     // the directory may have a log
+	Outside bool     // see [unfinished.Mark]
 }
 
 // ErrHasLog is the error of [Target.Fill] for a log that it must not replace. It is an [fs.ErrExist].
@@ -64,9 +66,11 @@ func (t Target) fill(s *Stage, build func(*Workshop) error) (aside string, leave
 	if err != nil {
 		return "", false, err
 	}
-	s.lock.LimitPerm(vfs.Private)
+	if !s.Has(segment.FrontName) { // otherwise the new log gets the permissions of the old one
+		s.lock.LimitPerm(vfs.Private)
+	}
 	keepsMark := unfinished.Among(names) || slices.ContainsFunc(names, IsOfLog)
-	aside, err = s.Replace(Plan{Choice: "replace", Leaves: leaves, Build: func(w *Workshop) error {
+	aside, err = s.Replace(Plan{Choice: "replace", Leaves: leaves, Outside: t.Outside, Build: func(w *Workshop) error {
 		if err := build(w); err != nil {
 			keepsMark = keepsMark || w.Has(unfinished.Name) // as the library's restore does, once it has begun to write
 			return err
@@ -80,8 +84,10 @@ func (t Target) fill(s *Stage, build func(*Workshop) error) (aside string, leave
 	return "", restoremark.Remove(s.FS, s.Path, unfinished.Name) == nil, err
 }
 
-// leaves reports whether an old file goes aside. The other files of the program belong to the old log too.
-func leaves(name string) bool { return !segment.IsHidden(name) || IsOfLog(name) }
+// leaves reports whether an old file goes aside. The program's own files stay, such as its keys.
+func leaves(name string) bool {
+	return IsOfLog(name) || raftfile.IsName(name) || raftfile.IsGroupName(name) || name == unfinished.Restoring
+}
 
 // admit returns an error unless a directory with these names may get the log.
 func (t Target) admit(names []string) error {

@@ -56,6 +56,8 @@ type Plan struct {
 	Choice string                 // see [unfinished.Mark]
 	Leaves func(name string) bool // reports whether an old file goes aside, even if no new one has its name
 	Build  func(*Workshop) error  // makes the new log, durably
+
+	Outside bool // see [unfinished.Mark]
 }
 
 // receiptName is the name that the mark has among the old files, after the commit.
@@ -68,8 +70,10 @@ func (s *Stage) Replace(p Plan) (aside string, err error) {
 	if err != nil {
 		return "", err
 	}
-	mark := unfinished.Mark{Command: s.command, Choice: p.Choice, Aside: asideName(lastAside(names) + 1)}
+	mark := unfinished.Mark{Command: s.command, Dir: s.Path, Choice: p.Choice, Aside: asideName(lastAside(names) + 1)}
+	earlier, _ := unfinished.Read(s.FS, s.path(unfinished.Name)) // undo has read it
 	mark.Replaces = s.hasLog(names)
+	mark.Outside = p.Outside || earlier.Outside
 	mark.In, err = s.FS.Abs(".")
 	if err != nil {
 		return "", err
@@ -77,6 +81,10 @@ func (s *Stage) Replace(p Plan) (aside string, err error) {
 	moved, err := s.exchange(mark, p)
 	if err == nil {
 		err = s.commit(mark, moved)
+	}
+	if err != nil && earlier.Outside { // the old log may not fit what that run has left
+		_ = s.undo()
+		return "", err
 	}
 	if err != nil {
 		_ = s.Cancel() // or the next run does
@@ -107,6 +115,11 @@ func (s *Stage) exchange(mark unfinished.Mark, p Plan) (moved int, err error) {
 	if err != nil {
 		return 0, err
 	}
+	if mark.Choice != "" {
+		if err := s.markDependents(kind.OfPlan(plan)); err != nil {
+			return 0, err
+		}
+	}
 	old, fresh, err := w.differences(p)
 	if err != nil {
 		return 0, err
@@ -131,6 +144,24 @@ func (s *Stage) exchange(mark unfinished.Mark, p Plan) (moved int, err error) {
 		err = s.removeWorkshop()
 	}
 	return len(old), err
+}
+
+// markDependents marks the logs that lose records together with this one. After an undo, they only ask for a needless consent.
+func (s *Stage) markDependents(k *kind.Kind) error {
+	if k == kind.Plain { // a copy of a journal without records shows no kind
+		names, _ := s.FS.List(s.Path) // the next step reports that error
+		k = kind.OfFiles(names)
+	}
+	dir, err := s.FS.Abs(s.Path)
+	if err != nil || k.Dependents == nil {
+		return err
+	}
+	for _, log := range k.Dependents(s.FS, dir) {
+		if err := restoremark.Set(s.FS, log); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *Stage) commit(mark unfinished.Mark, moved int) error {
@@ -162,9 +193,6 @@ func (s *Stage) Cancel() error {
 	if err != nil || !mark.Replaces {
 		return err
 	}
-	if perm := vfs.PermOf(s.FS, s.path(segment.FrontName)); perm != 0 { // logdir.KeepPerm has not found it while it was aside
-		s.lock.LimitPerm(perm)
-	}
 	return restoremark.Remove(s.FS, s.Path, unfinished.Name)
 }
 
@@ -186,7 +214,13 @@ func (s *Stage) undo() error {
 			return err
 		}
 	}
-	return s.moveBack(s.path(mark.Aside))
+	if err := s.moveBack(s.path(mark.Aside)); err != nil {
+		return err
+	}
+	if perm := vfs.PermOf(s.FS, s.path(segment.FrontName)); perm != 0 { // logdir.KeepPerm has not found it while it was aside
+		s.lock.LimitPerm(perm)
+	}
+	return nil
 }
 
 func (s *Stage) moveBack(aside string) error {

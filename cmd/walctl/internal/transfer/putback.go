@@ -6,8 +6,10 @@ import (
 	"path/filepath"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stage"
+	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/restoremark"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -17,9 +19,9 @@ import (
 // PutBack durably gives the target a verified copy of a backup, with the other files that the backup has. It returns the
 // directory with the files of the old log, or "".
 func PutBack(ctx context.Context, backup content.Log, to stage.Target, show progress.Display) (done BackedUp, aside string, err error) {
-	from, _ := to.FS.Abs(backup.Path) // Backup reports that error
-	if dir, _ := to.FS.Abs(to.Path); vfs.RealPath(to.FS, from) == vfs.RealPath(to.FS, dir) {
-		return done, "", fmt.Errorf("restore: want two directories, got %s twice", to.Path)
+	warnings, err := checkPair(backup.Dir, to)
+	if err != nil {
+		return done, "", err
 	}
 	aside, err = to.Fill(func(w *stage.Workshop) error {
 		backup.FS = w.FS
@@ -32,15 +34,49 @@ func PutBack(ctx context.Context, backup content.Log, to stage.Target, show prog
 			return err
 		}
 		for _, name := range plan.Report.Strays {
-			isOfProgram := !segment.IsHidden(name) && !stage.IsOfLog(name) || name == restoremark.Restored
-			if !isOfProgram || w.Has(name) || !vfs.IsRegular(w.FS, filepath.Join(backup.Path, name)) {
-				continue
+			isOfProgram := !segment.IsHidden(name) && !stage.IsOfLog(name) && !kind.IsGuard(name) || name == restoremark.Restored
+			switch {
+			case !isOfProgram || w.Has(name):
+			case !isPlainFile(backup.Dir, name):
+				warnings = append(warnings, filepath.Join(backup.Path, name)+" is no regular file, and was not copied")
+			default:
+				err = w.Copy(backup.Dir, name)
 			}
-			if err := w.Copy(backup.Dir, name); err != nil {
+			if err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+	done.Warnings = warnings
 	return done, aside, err
+}
+
+// isPlainFile is false for a symbolic link, through which root would read any file for the owner of dir.
+func isPlainFile(dir logdir.Dir, name string) bool {
+	path := filepath.Join(realPath(dir), name)
+	return vfs.IsRegular(dir.FS, path) && vfs.RealPath(dir.FS, path) == path
+}
+
+func realPath(dir logdir.Dir) string {
+	path, _ := dir.FS.Abs(dir.Path) // the copy reports that error
+	return vfs.RealPath(dir.FS, path)
+}
+
+// checkPair refuses directories that look as if the operator had swapped them, and warns of a backup of another log.
+func checkPair(backup logdir.Dir, to stage.Target) (warnings []string, err error) {
+	if realPath(backup) == realPath(to.Dir) {
+		return nil, fmt.Errorf("want two directories, got %s twice", to.Path)
+	}
+	from, _, fromErr := backup.ReadFront()
+	old, _, oldErr := to.ReadFront()
+	isInside := filepath.Dir(realPath(backup)) == realPath(to.Dir)
+	switch {
+	case fromErr != nil || oldErr != nil || !to.Replace:
+	case old.Ended && !from.Ended && !isInside && !to.Has(restoremark.Restored):
+		return nil, fmt.Errorf("%s looks like a backup, and %s does not: the backup comes first. To update a backup, run walctl backup", to.Path, backup.Path)
+	case old.Log != from.Log:
+		warnings = append(warnings, fmt.Sprintf("the backup is of the log %s, and %s had the log %s", from.Log, to.Path, old.Log))
+	}
+	return warnings, nil
 }

@@ -27,14 +27,24 @@ func (v *Result) FirstChoices() []Choice {
 	verdict, _ := v.Verdict()
 	switch {
 	case v.unfinished != nil:
-		return []Choice{{Step: Finish, Does: "Run the command again that has not finished. It needs the same input.",
-			Command: v.unfinished.Command, In: v.unfinished.In}}
+		return v.finishOrUndo()
 	case verdict == Sound, verdict == Torn, v.Plan == nil && v.sectors == nil, v.endsTooEarly():
 		return nil
 	}
 	repair := Choice{Step: Repair, Does: "Stop the program, and make the repairs that lose nothing. If damage stays, repair lists your other choices.",
 		Loses: "nothing", Command: v.log.Command("repair")}
 	return Offered([]Choice{repair, v.fromCopy(), v.askServer()})
+}
+
+func (v *Result) finishOrUndo() []Choice {
+	mark := v.unfinished.Mark
+	finish := Choice{Step: Finish, Does: "Run the command again that has not finished. It needs the same input.", Command: mark.Command, In: mark.In}
+	undo := Choice{Step: Undo, Does: "Give that command up, and get the log back as it was before.", Loses: "nothing",
+		Command: v.log.Command("repair", "-undo"), unlisted: !mark.Replaces}
+	if mark.Outside {
+		undo.warn("files", "The command may have replaced the FILE of -snapshot. If there is a FILE.replaced-N, put the one from before the command back.")
+	}
+	return Offered([]Choice{finish, undo})
 }
 
 // Choices returns all that could be done after a repair, the safest first. sectors describes the bad sectors that the repair
@@ -179,6 +189,9 @@ func (v *Result) replace() Choice {
 		c.warn("reuse", "New records get the LSNs of the lost ones.")
 	}
 	c.warn("files", about.Restore)
+	if v.kind.Dependents != nil {
+		c.warn("more", about.Loses)
+	}
 	if v.kind != kind.Plain {
 		c.warn("meta", about.LostMeta)
 	}

@@ -15,6 +15,7 @@ type Step string
 // The steps.
 const (
 	Finish    Step = "finish"
+	Undo      Step = "undo"
 	Repair    Step = "repair"
 	From      Step = "from"
 	Keys      Step = "keys"
@@ -39,7 +40,7 @@ const (
 //
 // The test in bench/engines/operator takes every choice.
 type Choice struct {
-	Step    Step     `json:"choice" doc:"finish, repair, from, keys, server, rejoin, start, replace, or the flag of repair that does it"`
+	Step    Step     `json:"choice" doc:"finish, undo, repair, from, keys, server, rejoin, start, replace, or the flag of repair that does it"`
 	Does    string   `json:"does" doc:"the same in a sentence"`
 	If      []Caveat `json:"if,omitempty" doc:"what must hold, each with a text and an id: copy, keys, peers, saved, unreferenced, unread, no-adapter, no-meta, starts or refused"`
 	Keeps   string   `json:"keeps,omitempty" doc:"what the log has afterwards"`
@@ -72,7 +73,7 @@ func (c Consent) flags() (flags []string) {
 	if c.Loss != "" {
 		flags = append(flags, "-accept-loss", c.Loss)
 	}
-	if c.Step != Gaps {
+	if c.Step != Gaps && c.Step != "" {
 		flags = append(flags, "-"+string(c.Step))
 	}
 	return flags

@@ -38,16 +38,18 @@ type readable struct {
 	next       segment.LSN // the LSN after the last record; 0: there is none
 	first      segment.LSN // of the first record or gap
 	records    spans       // that can be read
+	runs       []Span      // the same, but none reaches from one file into the next
 	missing    spans       // that cannot
 	lastGap    segment.LSN // the highest LSN at or in any gap; 0: there is none
 	damaged    []string    // the files with gaps that no bad sector explains
 	lastLost   segment.LSN // 0: no record is lost
 	endUnknown bool        // nothing says how many records are missing at the end
 
-	meta     recovery.Piece // the newest one; zero: there is none
-	metaLost bool           // a gap follows it, and may have had a newer one
-	gapPath  string         // the file of the last gap
-	hasHead  bool           // the start of a segment was read, which repeats any meta
+	meta       recovery.Piece // the newest one; zero: there is none
+	metaLost   bool           // a gap follows it, and may have had a newer one
+	recordPath string         // the file of the last record
+	gapPath    string         // the file of the last gap
+	hasHead    bool           // the start of a segment was read, which repeats any meta
 }
 
 func (r *readable) add(p recovery.Piece) {
@@ -57,6 +59,11 @@ func (r *readable) add(p recovery.Piece) {
 	switch p.Kind {
 	case recovery.PieceRecord:
 		r.records = r.records.plus(p.LSN, p.LSN)
+		if p.Path != r.recordPath || p.LSN != r.next {
+			r.runs = append(r.runs, Span{First: p.LSN})
+		}
+		r.runs[len(r.runs)-1].Last = p.LSN
+		r.recordPath = p.Path
 		r.next = p.LSN + 1
 		r.hasHead = r.hasHead || p.Path != r.gapPath
 		r.metaLost = r.metaLost && p.Path == r.gapPath
@@ -145,7 +152,7 @@ func (l *Loss) findHidden(ctx context.Context, cfg recovery.Config) {
 		return
 	}
 	defer log.Close() // it was only read
-	l.hidden = hiddenIn(ctx, log, l.found.records)
+	l.hidden = hiddenIn(ctx, log, l.found.runs)
 }
 
 // unread returns the records that the owner cannot read.
@@ -153,13 +160,19 @@ func (l Loss) unread() spans { return joined(slices.Concat(l.found.missing, l.hi
 
 // hiddenIn returns those of the whole records that log cannot read. A damaged start of a segment hides the records of
 // that segment, and where the one before it ends.
-func hiddenIn(ctx context.Context, log *wal.Log, whole spans) (hidden spans) {
+func hiddenIn(ctx context.Context, log *wal.Log, runs []Span) (hidden spans) {
 	var buf []byte
-	var err error
-	for _, span := range whole {
-		for lsn := span.First; lsn <= span.Last && ctx.Err() == nil; lsn++ {
-			buf, err = log.Read(lsn, buf[:0])
-			if errors.Is(err, segment.ErrCorrupt) {
+	isHidden := func(lsn segment.LSN) bool {
+		var err error
+		buf, err = log.Read(lsn, buf[:0])
+		return errors.Is(err, segment.ErrCorrupt)
+	}
+	for _, run := range runs {
+		if !isHidden(run.First) && !isHidden(run.Last) {
+			continue
+		}
+		for lsn := run.First; lsn <= run.Last && ctx.Err() == nil; lsn++ {
+			if isHidden(lsn) {
 				hidden = hidden.plus(lsn, lsn)
 			}
 		}

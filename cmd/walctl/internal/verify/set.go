@@ -87,7 +87,7 @@ func CheckSet(ctx context.Context, log content.Log, cfg recovery.Config) (*SetCh
 		if err != nil {
 			return nil, err
 		}
-		c.hidden = hiddenIn(ctx, set.Log(), found.records) != nil
+		c.hidden = hiddenIn(ctx, set.Log(), found.runs) != nil
 	}
 	return c, ctx.Err()
 }
