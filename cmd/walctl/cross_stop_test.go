@@ -81,7 +81,7 @@ var stoppables = []stoppable{
 	{line: "restore -replace -snapshot state STORE log", files: archivedLog},
 	{line: "archive -end log", files: archivedLog, inSteps: true},
 	{line: "accept copy", files: damagedLog, inSteps: true},
-	{line: "rotate copy", files: damagedLog, inSteps: true},
+	{line: "rotate log", files: func(t *testing.T, _ string) *memfs.Mem { return crashed(t, "one", "two") }, inSteps: true},
 	{line: "truncate -before 5 copy", files: damagedLog, inSteps: true},
 	{line: "truncate -after 3 copy", files: damagedLog, inSteps: true},
 	{line: "drop -consumer audit log", inSteps: true, files: func(t *testing.T, _ string) *memfs.Mem {
@@ -173,6 +173,7 @@ func TestEachCommandCanRunAgainAfterAPowerLoss(t *testing.T) {
 	eachStoppable(t, func(s *stop, files *memfs.Mem) {
 		every := scale.Pick(s.t, 5, 1, 1, 1)
 		states := statesOf(memfs.NewCrashFrom(files, 512), func(fsys vfs.FS) { s.run(fsys) })
+		require.NotEmpty(s.t, states)
 		for call := (len(states) - 1) % every; call < len(states); call += every {
 			state := states[call]
 			state.Each(scale.Pick(s.t, 1, 2, 6, 50), uint64(call), func(picks []int) bool {

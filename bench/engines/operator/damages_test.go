@@ -189,7 +189,7 @@ func pairsOf(singles, sectors []incident, n int, r *rand.Rand) (pairs []incident
 		if r.IntN(3) == 0 {
 			second = sectors[r.IntN(len(sectors))]
 		}
-		if !first.damaged.has(second.path) || path.Base(first.path) == "LOCK" || path.Base(second.path) == "LOCK" {
+		if !first.damaged.has(second.path) || !first.goesWith(second) || !second.goesWith(first) {
 			continue
 		}
 		hit := *first.fixture
@@ -200,4 +200,17 @@ func pairsOf(singles, sectors []incident, n int, r *rand.Rand) (pairs []incident
 		}
 	}
 	return pairs
+}
+
+// goesWith reports whether the test tries a pair with these damages.
+func (i incident) goesWith(other incident) bool {
+	switch hasJournal := i.row == "journal" || i.name == "below-journal"; {
+	case path.Base(i.path) == "LOCK": // it has no data
+		return false
+	case i.path == other.path && i.damage.shortens && other.damage.shortens: // that is one damage
+		return false
+	case hasJournal && i.ending == killed && i.damage.shortens: // the damage may show only in the other log, and take walctl drop
+		return i.path < newestSegment(i.files, i.log) || !isSegment(i.path)
+	}
+	return true
 }

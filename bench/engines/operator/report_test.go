@@ -18,6 +18,8 @@ type report struct {
 	missing []span // in the log, and in its streams
 	choices []choice
 	taken   *choice
+
+	repaired bool // repair has made a change that loses nothing
 }
 
 type verdict struct{ Verdict, Why, Starts string }
@@ -104,7 +106,9 @@ func (r *report) add(object []byte) error {
 	case o.Choice != "":
 		r.choices = append(r.choices, choice{})
 		err = json.Unmarshal(object, &r.choices[len(r.choices)-1])
-	case o.Damage != "" && o.Action == "":
+	case o.Action != "":
+		r.repaired = true
+	case o.Damage != "":
 		r.missing = append(r.missing, span{})
 		err = json.Unmarshal(object, &r.missing[len(r.missing)-1])
 	case o.Cause != "":

@@ -67,13 +67,8 @@ func (i incident) provable(r *rig) state {
 
 // provableOfPair leaves out what one of the damages hides by itself.
 func (i incident) provableOfPair(r *rig) state {
-	isFront := func(part incident) bool { return path.Base(part.path) == "FRONT" }
-	shortensEnd := func(part incident) bool {
-		isOuter := part.path == i.files.segments(i.log)[0] || part.path >= newestSegment(i.files, i.log)
-		return part.damage.shortens && isSegment(part.path) && isOuter
-	}
-	if slices.ContainsFunc(i.parts, isFront) && slices.ContainsFunc(i.parts, shortensEnd) {
-		return newState() // only FRONT says where a log begins, and where a closed one has ended
+	if i.parts[0].hidesEnd(i.parts[1]) || i.parts[1].hidesEnd(i.parts[0]) {
+		return newState()
 	}
 	want, other := i.parts[0].provable(r), i.parts[1].provable(r)
 	want.records = maps.Clone(want.records)
@@ -83,6 +78,12 @@ func (i incident) provableOfPair(r *rig) state {
 		want.metas[stream] = min(version, other.metas[stream])
 	}
 	return want
+}
+
+// hidesEnd reports whether i takes FRONT, and other an end of the log. Only FRONT says where a log begins, and where a closed one has ended.
+func (i incident) hidesEnd(other incident) bool {
+	isOuter := other.path == i.files.segments(i.log)[0] || other.path >= newestSegment(i.files, i.log)
+	return path.Base(i.path) == "FRONT" && other.damage.shortens && isSegment(other.path) && isOuter
 }
 
 const exitCorrupt = 2
@@ -176,7 +177,7 @@ func (j *judge) obeyed(s step, c course) {
 	}
 	kept := slices.Collect(maps.Values(out.files))
 	for _, name := range s.after.files.segments(j.log) {
-		if isDone && !slices.Contains(kept, s.after.files[name]) {
+		if isDone && !out.repaired && !slices.Contains(kept, s.after.files[name]) {
 			j.broken(oldFilesStay, c, "%s is gone", name)
 		}
 	}

@@ -71,6 +71,9 @@ func (a advisor) cost(c *Choice, lost spans) {
 		c.Loses = "the damaged ones. Afterwards, repair lists them"
 		return
 	}
+	if a.found.beginsBadly && !a.ended.Exists { // only FRONT says where the log has begun
+		lost = lost.with(1, max(a.found.first, 1)-1)
+	}
 	kept := a.found.records.without(lost)
 	c.Kept = kept
 	c.Lost = lost
@@ -151,7 +154,7 @@ func (a advisor) rebuild() Choice {
 	a.warnOfNewLog(&c)
 	switch {
 	case a.Kind.HasStreams:
-		needsIt := a.set == nil || a.set.hidden || a.set.refusal != nil && !a.set.accepts
+		needsIt := a.set == nil || a.set.hidden || a.set.refusal != nil && !a.set.accepts || a.sectors != nil && a.sectors.gapRefusal() != nil
 		c.unlisted = c.unlisted || !needsIt
 		c.warn("more", words.For(a.Kind).Loses)
 		c.warn("stopped", "A state machine or a raft group in the set may then not open. repair says what more to give up.")

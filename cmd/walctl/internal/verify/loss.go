@@ -33,17 +33,19 @@ type Loss struct {
 
 // readable sums up what a Rescue has found.
 type readable struct {
-	any        bool        // there is something, or something is lost
-	encrypted  bool        // some of it is
-	next       segment.LSN // the LSN after the last record; 0: there is none
-	first      segment.LSN // of the first record or gap
-	records    spans       // that can be read
-	runs       []Span      // the same, but none reaches from one file into the next
-	missing    spans       // that cannot
-	lastGap    segment.LSN // the highest LSN at or in any gap; 0: there is none
-	damaged    []string    // the files with gaps that no bad sector explains
-	lastLost   segment.LSN // 0: no record is lost
-	endUnknown bool        // nothing says how many records are missing at the end
+	any         bool        // there is something, or something is lost
+	lacksFile   bool        // a gap that no sector explains begins with its file
+	beginsBadly bool        // a gap comes first
+	encrypted   bool        // some of it is
+	next        segment.LSN // the LSN after the last record; 0: there is none
+	first       segment.LSN // of the first record or gap
+	records     spans       // that can be read
+	runs        []Span      // the same, but none reaches from one file into the next
+	missing     spans       // that cannot
+	lastGap     segment.LSN // the highest LSN at or in any gap; 0: there is none
+	damaged     []string    // the files with gaps that no bad sector explains
+	lastLost    segment.LSN // 0: no record is lost
+	endUnknown  bool        // nothing says how many records are missing at the end
 
 	meta       recovery.Piece // the newest one; zero: there is none
 	metaLost   bool           // a gap follows it, and may have had a newer one
@@ -53,6 +55,7 @@ type readable struct {
 }
 
 func (r *readable) add(p recovery.Piece) {
+	r.beginsBadly = r.beginsBadly || !r.any && p.Kind == recovery.PieceGap
 	r.any = true
 	r.encrypted = r.encrypted || p.Codec&segment.CodecEncrypted != 0
 	r.first = cmp.Or(r.first, p.LSN)
@@ -82,6 +85,7 @@ func (r *readable) addGap(p recovery.Piece) {
 	r.lastGap = max(p.LSN, p.Last)
 	if !errors.Is(p.Why, segment.ErrUnreadable) {
 		r.damaged = append(r.damaged, p.Path)
+		r.lacksFile = r.lacksFile || p.Path != "" && p.Offset == 0
 	}
 	if p.Last >= p.LSN {
 		r.missing = r.missing.plus(max(p.LSN, 1), p.Last)
@@ -140,6 +144,7 @@ func lossOf(ctx context.Context, log content.Log, cfg recovery.Config, found rea
 	if l.Range.Last < l.Range.First || found.endUnknown {
 		l.Range.Last = recovery.Unknown
 	}
+	l.Range.Last = max(l.Range.Last, max(found.next, 1)-1) // a second damage may hide later records from the examination
 	return l, nil
 }
 
@@ -152,7 +157,7 @@ func (l *Loss) findHidden(ctx context.Context, cfg recovery.Config) {
 		return
 	}
 	defer log.Close() // it was only read
-	l.hidden = hiddenIn(ctx, log, l.found.runs)
+	l.hidden = joined(append(l.hidden, hiddenIn(ctx, log, l.found.runs)...))
 }
 
 // unread returns the records that the owner cannot read.
@@ -214,7 +219,8 @@ func (l Loss) startBesideDamage() Outlook {
 	outlook := l.startOfOwner()
 	oldest := l.Kind.Oldest(l.newestMeta())
 	mayMeetIt := l.Kind.OnDamage == kind.Replays && (l.found.lastGap >= oldest || l.hidden != nil && l.hidden[len(l.hidden)-1].Last >= oldest)
-	if l.Kind.OnDamage == kind.Refuses && l.start.Refusal() == nil { // it reads only the records that it still needs
+	mayNotMeetIt := l.Kind.OnDamage == kind.Refuses || l.Kind.OnDamage == kind.Replays && l.found.endUnknown
+	if l.start.Refusal() == nil && mayNotMeetIt || l.start.Exists && l.isOwnerUnknown() {
 		return MayStart
 	}
 	if outlook != Refuses && (mayMeetIt || l.isOwnerHidden() || l.Kind.HasStreams) {
@@ -262,7 +268,7 @@ func (l Loss) refusal(first, last segment.LSN) error {
 		return errOfSet
 	}
 	meta := l.log.TellingMeta(content.MetaOf(l.ended))
-	if l.ended.Meta == nil && l.Kind.BlankMeta != nil {
+	if l.ended.Meta == nil && l.Kind.BlankMeta != nil && l.ended.Report.Corruptions != nil { // Open writes it only after damage
 		meta = l.Kind.BlankMeta(first)
 	}
 	return l.log.OwnerWouldRefuse(l.Kind, meta, first, last)

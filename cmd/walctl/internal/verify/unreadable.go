@@ -40,7 +40,8 @@ func FindUnreadable(ctx context.Context, log content.Log, drafts *draft.Dir, cos
 		return nil, err
 	}
 	u.opens = u.startOfOwner() == Starts
-	u.findHidden(ctx, disk.Config())
+	u.findHidden(ctx, disk.Config()) // Open may refuse the zeros
+	u.findHidden(ctx, cfg)
 	for _, span := range u.inSectors() { // zeros at the end look like a log that has ended there
 		u.found.missing = u.found.missing.with(span.First, span.Last)
 		u.found.endUnknown = u.found.endUnknown || span.Last == recovery.Unknown
@@ -71,12 +72,14 @@ func startBesideSectors(log content.Log, live bool, k *kind.Kind, found readable
 		err = plan.Refusal()
 	}
 	switch {
+	case err != nil && found.damaged != nil && (Loss{Kind: k, found: found}).isOwnerUnknown(): // it may pass damage
+		return MayStart, nil
 	case err != nil:
 		return Refuses, err
+	case found.damaged != nil && k.OnDamage != kind.Opens && k.OnDamage != kind.Passes: // it may not read that far
+		return MayStart, nil
 	case k.HasStreams:
 		return startOfSet(log)
-	case found.damaged != nil && (k.OnDamage == kind.Replays || k.OnDamage == kind.Refuses): // it may not read that far
-		return MayStart, nil
 	case found.missing == nil, k.OnDamage == kind.Passes:
 		return Starts, nil
 	}
@@ -127,7 +130,7 @@ func (u *Unreadable) passesOtherDamage() bool {
 		isOpening := e.Offset == segment.HeaderSize+segment.GroupHeaderSize // the draft has a new one, which the segment before does not fit
 		return isOpening || !u.cost.IsIn(e.Path) || slices.Contains(u.found.damaged, e.Path)
 	}
-	return u.Kind.OnDamage != kind.Passes && slices.ContainsFunc(u.passed.Report.Passed, isOther)
+	return u.Kind.OnDamage != kind.Passes && (u.found.lacksFile || slices.ContainsFunc(u.passed.Report.Passed, isOther))
 }
 
 // NeedsSegment reports whether Open refuses the log with the zeros, until a new segment follows them. An owner that passes
@@ -170,6 +173,8 @@ func (u *Unreadable) gapRefusal() error {
 		return u.passed.Refusal()
 	case u.passesOtherDamage():
 		return errors.New("the log has other damage too, which keeps it from opening")
+	case u.Kind.HasStreams && (u.found.damaged != nil || u.hidden != nil):
+		return errors.New("the set has other damage too, which may hide more of it")
 	case !u.startsWithGaps() && u.outlook != MayStart:
 		return fmt.Errorf("%s cannot go on after a gap", u.Kind.Name)
 	case u.set != nil && u.set.refusal != nil && !u.set.accepts:
