@@ -364,6 +364,20 @@ func TestCrashDuringTheRepairOfABadSectorHidesNoLoss(t *testing.T) {
 	})
 }
 
+func TestCrashDuringTheRepairOfAHarmlessSectorLosesNothing(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		sound, _ := longLog(t, "meta")
+		header := sector{path(2), 0, page}
+		repair := func(fsys vfs.FS) { answers(t, header.on(fsys), "repair -search 0 log", exitSound, "replace the file") }
+		for call, state := range statesOf(memfs.NewCrashFrom(sound, page), repair) {
+			state.Each(4, uint64(call), func(picks []int) bool {
+				require.Empty(t, lacking(t, state.Image(picks), state.Describe(picks)))
+				return true
+			})
+		}
+	})
+}
+
 // The first sector makes the segment damaged. The second one must still not look like a torn write.
 func TestRepairKeepsTheRecordsAfterASecondSectorInTheLastWrite(t *testing.T) {
 	inStillTime(t, func(t *testing.T) {

@@ -48,7 +48,7 @@ var diagram = []row{
 	{"cmd/walctl/internal/transfer", "internal/format/holdmark cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/progress cmd/walctl/internal/stream cmd/walctl/internal/words " +
 		"internal/format/restoremark internal/format/codec internal/format/kind internal/format/raftfile internal/format/streamop internal/owner internal/vfs recovery segment wal " +
-		"wal/streams cmd/walctl/internal/stage"},
+		"wal/streams cmd/walctl/internal/stage internal/unfinished"},
 	{"cmd/walctl/internal/stage", "cmd/walctl/internal/logdir internal/format/holdmark internal/format/kind internal/format/restoremark " +
 		"internal/unfinished internal/vfs recovery segment wal internal/format/raftfile"},
 	{"cmd/walctl/internal/verify", "internal/format/holdmark cmd/walctl/internal/content cmd/walctl/internal/logdir cmd/walctl/internal/progress " +

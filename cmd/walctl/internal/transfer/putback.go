@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
@@ -11,6 +13,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stage"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/restoremark"
+	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -70,10 +73,13 @@ func checkPair(backup logdir.Dir, to stage.Target) (warnings []string, err error
 	}
 	from, _, fromErr := backup.ReadFront()
 	old, _, oldErr := to.ReadFront()
-	isInside := filepath.Dir(realPath(backup)) == realPath(to.Dir)
+	names, _ := to.FS.List(to.Path) // Fill reports that error
+	wasRestored := slices.ContainsFunc(names, func(name string) bool {
+		return name == restoremark.Restored || name == unfinished.Name || strings.HasPrefix(name, logdir.AsidePrefix)
+	})
 	switch {
 	case fromErr != nil || oldErr != nil || !to.Replace:
-	case old.Ended && !from.Ended && !isInside && !to.Has(restoremark.Restored):
+	case old.Ended && !from.Ended && !wasRestored:
 		return nil, fmt.Errorf("%s looks like a backup, and %s does not: the backup comes first. To update a backup, run walctl backup", to.Path, backup.Path)
 	case old.Log != from.Log:
 		warnings = append(warnings, fmt.Sprintf("the backup is of the log %s, and %s had the log %s", from.Log, to.Path, old.Log))
