@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
@@ -231,5 +232,18 @@ func TestEachCommandCanRunAgainAfterAFullDisk(t *testing.T) {
 			isFull = calls.Load() > at
 			s.check(fsys, fmt.Sprintf("full from call %d on\n", at))
 		}
+	})
+}
+
+func TestEachCommandDoesWithoutHardLinks(t *testing.T) {
+	eachStoppable(t, func(s *stop, files *memfs.Mem) {
+		r := s.run(vfs.Wrap(files, func(c vfs.Call, do func(int) (int, error)) (int, error) {
+			if c.Op == vfs.Link {
+				return 0, errors.ErrUnsupported
+			}
+			return do(int(c.Size))
+		}))
+		require.Equal(s.t, s.exit, r.exit, r.errors)
+		require.Equal(s.t, s.after, s.found(files))
 	})
 }
