@@ -294,9 +294,9 @@ func TestImportedSetNeverHidesALoss(t *testing.T) {
 	})
 }
 
-// TestAdviceOfVerifyHoldsForEachDamagedSector zeroes one sector of a set. Open must do what verify
+// TestAdviceHoldsForEachDamagedSector zeroes one sector of a set. Open must do what verify
 // says, and the advice must lead to a set that opens.
-func TestAdviceOfVerifyHoldsForEachDamagedSector(t *testing.T) {
+func TestAdviceHoldsForEachDamagedSector(t *testing.T) {
 	const sector = 512
 	inStillTime(t, func(t *testing.T) {
 		closed, died := smallSet(t)
@@ -306,14 +306,14 @@ func TestAdviceOfVerifyHoldsForEachDamagedSector(t *testing.T) {
 				for at := 0; at+sector < end; at += sector * scale.Pick(t, 9, 1, 1, 1) { // zeros at the very end look like no write
 					fsys := origin.Clone()
 					zero(t, fsys, name, at, at+sector)
-					followAdvice(t, fsys, dir, fmt.Sprint(name, " at ", at))
+					followAdvice(t, fsys, fmt.Sprint(name, " at ", at))
 				}
 			}
 		}
 	})
 }
 
-func followAdvice(t *testing.T, fsys *memfs.Mem, dir, damage string) {
+func followAdvice(t *testing.T, fsys *memfs.Mem, damage string) {
 	walctl(fsys, "", "repair", "-search", "1", dir)
 	r := walctl(fsys, "", "verify", dir)
 	damage += "\n" + r.out + r.errors
@@ -331,13 +331,12 @@ func followAdvice(t *testing.T, fsys *memfs.Mem, dir, damage string) {
 		_, err := streams.Open(dir, &streams.Options{Log: wal.Options{FS: fsys.Clone()}})
 		require.ErrorIs(t, err, wal.ErrCorrupt, damage)
 	}
-	if strings.Contains(r.out, "-accept-lost-changes") {
-		require.Equal(t, exitSound, walctl(fsys, "", "repair", "-accept-lost-changes", dir).exit, damage)
+	if slices.ContainsFunc(choices(t, fsys, dir), func(c verify.Choice) bool { return c.Step == verify.LostChanges }) {
+		choose(t, fsys, dir, verify.LostChanges)
 		streamsIn(t, fsys, dir)
 		return
 	}
-	require.NotEqual(t, "new", dir, damage)
-	r = walctl(fsys, walctl(fsys, "", "recover", dir, "-").out, "import", "-", "new")
-	require.Equal(t, exitSound, r.exit, damage+r.errors)
-	followAdvice(t, fsys, "new", damage)
+	require.NotContains(t, r.out, ".replaced-", damage)
+	choose(t, fsys, dir, verify.Rebuild)
+	followAdvice(t, fsys, damage)
 }
