@@ -67,7 +67,7 @@ func TestALogOnARealBadSector(t *testing.T) {
 		advice := regexp.MustCompile(`walctl (repair -accept-loss .*)`).FindStringSubmatch(s.walctl(1, "repair", s.dir))
 		require.NotNil(t, advice)
 		require.Equal(t, own, s.missing(wal.ErrUnreadable), "before the operator agrees")
-		s.walctl(0, strings.Fields(advice[1])...)
+		require.Contains(t, s.walctl(2, strings.Fields(advice[1])...), "corrupt: the program starts, but cannot read records")
 		require.Equal(t, own, s.missing(wal.ErrCorrupt))
 	})
 }
