@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -50,9 +51,12 @@ func TestCrashDuringARepairLosesNothing(t *testing.T) {
 
 // statesOf returns what a power loss can leave after each call of do that changes something.
 func statesOf(disk *memfs.Crash, do func(vfs.FS)) (states []*memfs.State) {
+	var mu sync.Mutex // the log seals segments in the background
 	do(vfs.Wrap(disk, func(c vfs.Call, fn func(int) (int, error)) (int, error) {
 		n, err := fn(int(c.Size))
 		if c.Op.Mutates() {
+			mu.Lock()
+			defer mu.Unlock()
 			states = append(states, disk.State())
 		}
 		return n, err
