@@ -49,6 +49,9 @@ func (a api) CreateLog(ctx context.Context, req *pb.CreateLogRequest) (*pb.LogIn
 }
 
 func (a api) create(c *call, name string, config *pb.LogConfig) (*engine.Log, error) {
+	if err := engine.CheckFounded(a.config.Engine); err != nil {
+		return nil, err
+	}
 	log, err := c.tenant().CreateLog(name, config, nil)
 	if err == nil {
 		c.logger().Info("log created", "log", name, "partitions", log.Config.Partitions)

@@ -50,6 +50,8 @@ func (a api) find(c *call, name string, n uint32) (log *engine.Log, p engine.Par
 		}
 		if asked || reason.Of(err) != reason.NoSuchLog {
 			return log, p, err
+		} else if err := engine.CheckFounded(a.config.Engine); err != nil {
+			return nil, nil, err
 		} else if err := a.config.Engine.Barrier(c.ctx); err != nil {
 			return nil, nil, c.explain(err)
 		}

@@ -38,7 +38,7 @@
 //	call.go     one request on any protocol: its principal, its bookings, and how it is ended
 //	meter.go    books the bytes of a call, and notes when it waits for its client
 //	append.go   api: appends; read.go has reads and tails, groups.go the groups, admin.go the rest
-//	cluster.go  api: status and members; leader.go waits for leaders
+//	cluster.go  api: status and members; founding.go adds the second one, and leader.go waits for leaders
 //	rpc.go      api over connect; codec.go decodes its requests, and webtext.go gRPC-Web's text form
 //	refusal.go  lets gRPC clients repeat a refused call; largest.go keeps records within their limit
 //	http.go     api over plain HTTP; httpappend.go and httptail.go have the two larger routes

@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect/v2"
 
+	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/reason"
@@ -53,6 +54,9 @@ func (s *Server) unreadyAsChecked() string {
 		return notAdded
 	case !s.inTouch(s.config.Engine.Coordinator()):
 		return "the server is not in touch with a leader of its cluster"
+	}
+	if err := engine.CheckFounded(s.config.Engine); err != nil {
+		return err.Error()
 	}
 	// The coordinator stays ready. If all members lag in some partition, a balancer still needs one.
 	if once, lately := s.config.Engine.CaughtUp(); !lately && !(once && s.config.Engine.Coordinator().Here) {

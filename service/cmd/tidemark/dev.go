@@ -60,7 +60,7 @@ func (c *devCommand) Run(t *tool) error {
 func (t *tool) startAll(children []*child, ended chan<- *child) error {
 	for i, s := range children {
 		var flags []string
-		if i == 0 && !slices.ContainsFunc(children[1:], (*child).hasData) {
+		if i == 0 && !slices.ContainsFunc(children, (*child).hasData) {
 			// If the first server has lost its data, it must not found a second cluster.
 			flags = []string{"--bootstrap"}
 		}

@@ -60,7 +60,7 @@ const (
 // That is when /readyz passes, so a script may restart one member after another. But the script may
 // also have to act before this server can become ready. So the start also ends in these cases:
 //
-//   - The server waits for "tidemark members add".
+//   - The server waits for "tidemark members add", as a new member or as a founder.
 //   - It has waited for its patience, and another member or seed does not run.
 //   - It has waited for its patience, and is a single server. It then serves what its disk allows.
 //
@@ -109,7 +109,7 @@ func (u *startup) follow(ctx context.Context, front *server.Server, logs *engine
 		}
 		u.show("not ready: " + cause.Error())
 		switch {
-		case logs.ClusterID() == "":
+		case logs.ClusterID() == "" || engine.CheckFounded(logs) != nil:
 			u.end()
 		case !u.losesPatience():
 		case logs.Clustered():

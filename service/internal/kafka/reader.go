@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/internal/kafka/caller"
 	"github.com/tidemark/tidemark/service/internal/kafka/login"
@@ -154,5 +155,5 @@ func (r *reader) admit(t *turn, key kmsg.Key, version int16) error {
 	if r.Engine.Clustered() && r.Engine.Self().Id == 0 {
 		return reason.New(reason.NotLeader, "this server waits to be added to a cluster")
 	}
-	return nil
+	return engine.CheckFounded(r.Engine)
 }
