@@ -16,7 +16,7 @@ func connectionLimit(wanted, limit int, logger *slog.Logger) int {
 	share := descriptors.ForClients(limit)
 	most := max(share-spareConnections-accepting, share/2)
 	if wanted > most {
-		logger.Warn("too few file descriptors for --max-connections; raise ulimit -n", "wanted", wanted, "connections", most, "ulimit", limit)
+		logger.Warn("too few file descriptors for --max-connections; raise the hard limit, which ulimit -Hn shows", "wanted", wanted, "connections", most, "ulimit", limit)
 	}
 	return min(cmp.Or(wanted, defaultConnections), most)
 }

@@ -26,7 +26,7 @@ func (*compactCommand) Help() string {
 		"A compaction works for an eighth of the time, or more if the log grows too fast. It takes up to about 110 MiB of memory. " +
 		"It needs disk space for two segments or an eighth of the partition, whichever is more, and may use half of the reserve. " +
 		"A large partition keeps its compacted records in about 16 pieces, and each takes file descriptors. " +
-		"Raise \"ulimit -n\" if you have hundreds of such partitions.\n\n" +
+		"Raise the hard limit, which \"ulimit -Hn\" shows, if you have hundreds of such partitions.\n\n" +
 		"A damaged record stops the compaction of its partition, because its key cannot be read. Reads end there with CORRUPT. " +
 		"If no repair helps, --drop-damaged lets both go on, and lists the lost offsets. Their keys may then have no value, or an older one, " +
 		"so write the current values again. A member of a cluster refuses the flag, since the others have good copies. Repair or replace that member."
