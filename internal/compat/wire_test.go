@@ -14,10 +14,11 @@ import (
 // serverMetrics scrapes a single server and a member. Both first get a compacted log, a group and a
 // request of Kafka, since some metrics appear only then.
 func serverMetrics(t *testing.T, service tree) offer {
-	o := offer{}
+	o, data := offer{}, t.TempDir()
+	t.Run("a cluster of one begins as a single server", func(t *testing.T) { startServer(t, service, "--data", data) })
 	for kind, flags := range map[string][]string{
 		"server": nil,
-		"member": {"--name", "a", "--bootstrap", "--peer-listen", "127.0.0.1:0"},
+		"member": {"--name", "a", "--data", data, "--bootstrap", "--peer-listen", "127.0.0.1:0"},
 	} {
 		s := startServer(t, service, flags...)
 		run(t, scratch, s.program, s.client("logs", "create", "keys", "--compact")...)
