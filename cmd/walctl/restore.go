@@ -71,7 +71,7 @@ A raft node refuses a restored log: see "walctl help accept".`,
 	keys:   "decrypt the snapshot, and check the log, with the keys in `FILE`",
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		o := archiving.RestoreOptions{Progress: t.out.progress, Warn: t.out.warn}
-		const timeUsage = "the newest point that is not later than `TIME`; without a zone, in UTC; 15m means so long ago"
+		const timeUsage = "the newest point that is not later than `TIME`, such as 2026-01-31T12:00Z; 15m means so long ago"
 		flags.Func("time", timeUsage, func(text string) error {
 			ago, err := human.Duration(text)
 			o.Archive.Time = time.Now().Add(-ago)

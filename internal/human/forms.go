@@ -29,12 +29,13 @@ A duration needs a unit, and is at most 292 years. A day has 24 hours, and a yea
   accepted  0   500ms   90s   15m   12h   1.5d   1d6h   2w   1y   7 days
   refused   30   1M   1mo   1,5d
 
-A time without a zone is in UTC. A number of 13 digits is milliseconds since 1970. A
+A time needs a zone: Z for UTC, or an offset. Only on a machine in UTC may you leave the
+zone out, or pass a date alone. A number of 13 digits is milliseconds since 1970. A
 duration means so long ago, and 0 means now. You may also pass a time as Go prints it,
 or as date prints it in English. The zone of date must be UTC, GMT, an offset, or the
 zone of this machine. A restore to a time in the future prints a warning.
 
-  accepted  2026-01-31   2026-01-31 12:00   2026-01-31T12:00:00.250Z
+  accepted  2026-01-31 12:00Z   2026-01-31T12:00:00.250Z
   accepted  2026-01-31T13:00+0100   1769860800000
   refused   1769860800   01/02/2026   20260131
 

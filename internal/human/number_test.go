@@ -64,7 +64,7 @@ func TestDurations(t *testing.T) {
 func TestTimes(t *testing.T) {
 	noon := time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC).UnixMilli()
 	const hour = 3_600_000
-	check(t, func(s string) (int64, error) { at, err := Time(s); return at.UnixMilli(), err },
+	check(t, func(s string) (int64, error) { at, err := timeIn(s, time.UTC); return at.UnixMilli(), err },
 		map[string]int64{"2026-01-31": noon - 12*hour, "2026-01-31 12:00": noon, "2026-01-31T12:00Z": noon, "2026-01-31t12:00:00z": noon,
 			"2026-01-31 9:00": noon - 3*hour, "2026-01-31T13:00:00+0100": noon, "2026-01-31 13:00 +01": noon, "2026-01-31T06:30-05:30": noon,
 			"2026-01-31 12:00:00.25 UTC": noon + 250, "2026-01-31 12:00:00,25": noon + 250, "2026-01-31 12:00:00 +0000 UTC": noon, fmt.Sprint(noon): noon},

@@ -86,28 +86,36 @@ func timeUnit(name string) (time.Duration, error) {
 
 var (
 	timeForm = regexp.MustCompile(`(?i)^(\d{4}-\d\d-\d\d)` +
-		`(?:[T ](\d\d?:\d\d)(:\d\d(?:[.,]\d+)?)?(?: ?(?:Z|UTC|GMT|([+-]\d\d)(?::?(\d\d))?(?: (?:[A-Z]{1,5}|[+-]\d{2,4}))?))?)?` +
+		`(?:[T ](\d\d?:\d\d)(:\d\d(?:[.,]\d+)?)?(?: ?(Z|UTC|GMT|([+-]\d\d)(?::?(\d\d))?(?: (?:[A-Z]{1,5}|[+-]\d{2,4}))?))?)?` +
 		`(?: m=[+-]\d+\.\d+)?$`) // Go prints the name of the zone after the offset, and then the monotonic clock
 	zoneNameForm = regexp.MustCompile(`:\d\d(?:\.\d+)? ?[A-Z]{3,5}$`)
 	localForm    = regexp.MustCompile(`^\d\d?[./-]\d\d?[./-]\d\d`)
 )
 
 // Time returns a date, a time such as 2026-01-31 12:00 or 2026-01-31T12:00:00+0100, or the time of
-// 13 digits of milliseconds since 1970. Without a zone, it is in UTC. It also reads what Go and the command
-// date print.
-func Time(text string) (time.Time, error) {
+// 13 digits of milliseconds since 1970. It also reads what Go and the command date print. It refuses a
+// date or a time without a zone, unless this machine is in UTC.
+func Time(text string) (time.Time, error) { return timeIn(text, time.Local) }
+
+// timeIn is Time on a machine in the zone local.
+func timeIn(text string, local *time.Location) (time.Time, error) {
 	trimmed := strings.TrimSpace(text)
 	if m := timeForm.FindStringSubmatch(trimmed); m != nil {
-		t, err := time.Parse(time.RFC3339, m[1]+"T"+cmp.Or(m[2], "00:00")+cmp.Or(m[3], ":00")+cmp.Or(m[4], "+00")+":"+cmp.Or(m[5], "00"))
+		t, err := time.Parse(time.RFC3339, m[1]+"T"+cmp.Or(m[2], "00:00")+cmp.Or(m[3], ":00")+cmp.Or(m[5], "+00")+":"+cmp.Or(m[6], "00"))
 		if err != nil {
 			return time.Time{}, fmt.Errorf("got %q, but the calendar has no such time", text)
 		}
+		if m[4] == "" && !keepsUTC(local, t) {
+			here := time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), local)
+			return time.Time{}, fmt.Errorf("got %q, which has no zone: write %s for the time of this machine, or %s for UTC",
+				text, here.Format("2006-01-02T15:04:05.999999999-07:00"), t.UTC().Format(time.RFC3339Nano))
+		}
 		return t, nil
 	}
-	if t, ok, err := withZoneName(trimmed, time.Local); ok {
+	if t, ok, err := withZoneName(trimmed, local); ok {
 		return t, err
 	}
-	cause := "want a time such as 2026-01-31T12:00:00Z, or a date"
+	cause := "want a time such as 2026-01-31T12:00:00Z"
 	switch n := whole(trimmed); {
 	case n != nil && n.IsInt64() && n.Int64() >= 1e12 && n.Int64() < 1e13:
 		return time.UnixMilli(n.Int64()), nil
@@ -116,11 +124,22 @@ func Time(text string) (time.Time, error) {
 	case n != nil:
 		cause = "but a number must be 13 digits of milliseconds since 1970; a duration needs a unit"
 	case localForm.MatchString(trimmed):
-		cause = "but the order of day and month is not certain: write the year first, as in 2026-01-31"
+		cause = "but the order of day and month is not certain: write the year first, as in 2026-01-31T12:00:00Z"
 	case zoneNameForm.MatchString(trimmed):
 		cause = unknownZone
 	}
 	return time.Time{}, fmt.Errorf("got %q, %s", text, cause)
+}
+
+// keepsUTC reports whether the clocks of a zone show UTC at t, and in each season after it. So a
+// script that works in London's winter does not begin to fail in March.
+func keepsUTC(zone *time.Location, t time.Time) bool {
+	for months := 0; months < 12; months += 3 {
+		if _, offset := t.AddDate(0, months, 0).In(zone).Zone(); offset != 0 {
+			return false
+		}
+	}
+	return true
 }
 
 const unknownZone = "but the name of a zone has several meanings: write an offset such as +01:00"
@@ -162,5 +181,5 @@ func FutureWarning(t time.Time) string {
 	if ahead <= 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s is %v in the future, so the restore leaves nothing out. A time without a zone is in UTC", t.Format(time.RFC3339), ahead)
+	return fmt.Sprintf("%s is %v in the future, so the restore leaves nothing out", t.Format(time.RFC3339), ahead)
 }

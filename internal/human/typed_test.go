@@ -1,10 +1,13 @@
 package human
 
 import (
+	"fmt"
 	"os"
+	"regexp"
 	"runtime"
 	"testing"
 	"time"
+	_ "time/tzdata"
 
 	"github.com/stretchr/testify/require"
 )
@@ -29,6 +32,32 @@ func TestTimesAsProgramsPrintThem(t *testing.T) {
 	require.True(t, err == nil && got.Equal(noon), "the zone of this machine: %v, %v", got, err)
 	_, _, err = withZoneName("Mon Jan  5 06:00:00 CST 2026", berlin)
 	require.ErrorContains(t, err, "several meanings")
+}
+
+func TestATimeNeedsAZoneUnlessTheMachineIsInUTC(t *testing.T) {
+	advice := regexp.MustCompile(`no zone: write (\S+) for the time of this machine, or (\S+) for UTC`)
+	for _, name := range []string{"Asia/Tokyo", "America/St_Johns", "Europe/London"} {
+		local, err := time.LoadLocation(name)
+		require.NoError(t, err)
+		for text, layout := range map[string]string{
+			"2026-01-31": time.DateOnly, "2026-07-31 12:00": "2006-01-02 15:04", "2026-01-31T12:00:00.25": "2006-01-02T15:04:05",
+		} {
+			_, err := timeIn(text, local)
+			advised := advice.FindStringSubmatch(fmt.Sprint(err))
+			require.NotNil(t, advised, "%s in %s: %v", text, name, err)
+			for i, zone := range []*time.Location{local, time.UTC} {
+				want, _ := time.ParseInLocation(layout, text, zone)
+				got, err := timeIn(advised[1+i], local)
+				require.NoError(t, err)
+				require.WithinDuration(t, want, got, 0)
+			}
+		}
+		for _, text := range []string{"2026-01-31 12:00z", "2026-01-31 12:00 UTC", "2026-01-31 21:00:00.000+09:00", "1769860800000"} {
+			got, err := timeIn(text, local)
+			require.NoError(t, err)
+			require.EqualValues(t, 1769860800, got.Unix(), text)
+		}
+	}
 }
 
 func TestOnlyAPathOfThisMachineIsLocal(t *testing.T) {

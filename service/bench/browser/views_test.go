@@ -30,7 +30,7 @@ func TestPageJumpsToAnOffsetOrATime(t *testing.T) {
 	const first = "li:first-child .offset"
 	tab := pageOpen(t, s.URL+"/#default/0@120")
 	tab.wait(first, "120")
-	tab.wait("li:first-child .time", "2025-03-01 11:00:00.007")
+	tab.wait("li:first-child .time", "2025-03-01 11:00:00.007+09:00")
 	tab.do(chromedp.SendKeys(chromedp.CSS("#later"), "\r"))
 	tab.wait(first, "220")
 	tab.do(chromedp.KeyEvent("\r")) // the button keeps the focus
@@ -41,6 +41,7 @@ func TestPageJumpsToAnOffsetOrATime(t *testing.T) {
 
 	for text, offset := range map[string]string{
 		"007": "7", "2025-03-01": "0", "2025-03-01 9:30": "30", "2025-03-01T01:00:00.008Z": "61", "2025-03-01 03:00+01:00": "120", "15m": "399",
+		"2025-03-01 11:10:00.007+09:00": "130",
 	} {
 		tab.enter("#place", text)
 		tab.wait(first, offset)

@@ -21,7 +21,7 @@ func TestGroupsLookAsTheGoldenFileSays(t *testing.T) {
 		groups reset billing --log orders --to earliest
 		groups describe billing
 		groups reset billing --log orders --to latest --json
-		groups reset billing --log orders -p 0 --to 2000-01-01
+		groups reset billing --log orders -p 0 --to 2000-01-01T00:00Z
 		groups reset billing --log orders -p 0 --to 1
 		groups reset billing --log orders --to 2
 		groups reset billing --log orders --to 0 --dry-run

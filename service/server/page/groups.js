@@ -49,7 +49,7 @@ function groupRow(g) {
   return element("tr", "", cell("", groupLink(g)),
     cell("text wide", logs.slice(0, 3).join(", "), element("span", "faint", logs.length > 3 ? ` and ${number(logs.length - 3)} more` : "")),
     cell(g.members.length ? "text" : "text faint", states[g.state] ?? g.state), cell("wide", number(g.members.length)),
-    cell("wide faint", g.used_ms ? date(g.used_ms).slice(0, 16) : "–"), lagCell(g));
+    cell("wide faint", g.used_ms ? minute(g.used_ms) : "–"), lagCell(g));
 }
 
 function showGroup(g) {

@@ -61,13 +61,18 @@ function duration(ms) {
   return parts.join(" ") || "0 ms";
 }
 
-// date writes a time in the browser's zone. Outside the years 1 to 9999 it writes the milliseconds.
+// date writes a time in the browser's zone, with its offset, so that a command accepts it on any machine.
+// Outside the years 1 to 9999 it writes the milliseconds.
 function date(ms) {
   const t = new Date(Number(ms)), year = t.getFullYear(), pad = (n, width = 2) => String(n).padStart(width, "0");
   if (!(year >= 1 && year <= 9999)) return `${ms} ms`;
+  const east = Math.round(-t.getTimezoneOffset()), minutes = Math.abs(east);
+  const zone = east ? `${east < 0 ? "-" : "+"}${pad(Math.floor(minutes / 60))}:${pad(minutes % 60)}` : "Z";
   return `${pad(year, 4)}-${pad(t.getMonth() + 1)}-${pad(t.getDate())} ` +
-    `${pad(t.getHours())}:${pad(t.getMinutes())}:${pad(t.getSeconds())}.${pad(t.getMilliseconds(), 3)}`;
+    `${pad(t.getHours())}:${pad(t.getMinutes())}:${pad(t.getSeconds())}.${pad(t.getMilliseconds(), 3)}${zone}`;
 }
+
+const minute = ms => date(ms).replace(/:\d\d\.\d+/, "");
 
 // parseTime returns the milliseconds of a date, of a time today, of both, or of an age such as 15m. Otherwise it returns NaN.
 function parseTime(text) {
