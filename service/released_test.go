@@ -195,10 +195,11 @@ func (u *upgrade) goOn() {
 // repeatBatches wants the server to recognize both batches of producer 7.
 func (u *upgrade) repeatBatches() {
 	for sequence, offset := range map[uint32]uint64{0: 12, 2: 14} {
-		request := &pb.AppendRequest{
-			Log: "tides", Producer: &pb.ProducerRef{Id: 7, Epoch: 2, Sequence: sequence},
-			Records: []*pb.Record{{Value: []byte("again")}, {Value: []byte("again")}},
-		}
+		original := new(pb.ReadResponse)
+		u.atLeader(func(n *node) error {
+			return n.call("Read", &pb.ReadRequest{Log: "tides", Offset: offset, MaxRecords: 2}, original)
+		})
+		request := &pb.AppendRequest{Log: "tides", Producer: &pb.ProducerRef{Id: 7, Epoch: 2, Sequence: sequence}, Records: original.Records}
 		response := new(pb.AppendResponse)
 		u.atLeader(func(n *node) error { return n.call("Append", request, response) })
 		require.True(u, response.Duplicate, "sequence %d", sequence)

@@ -67,7 +67,8 @@ type ordered struct {
 	ack    pb.Ack
 	began  time.Time
 
-	warning string // for the client, or empty
+	warning    string      // for the client, or empty
+	repetition *repetition // nil for a new batch
 }
 
 // order gives an append its place.
@@ -77,7 +78,7 @@ func (a api) order(c *call, req *pb.AppendRequest) ordered {
 		return ordered{err: err}
 	}
 	o := ordered{ack: req.Ack, began: time.Now()}
-	p, batch, err := a.prepare(c, req)
+	log, p, batch, err := a.prepare(c, req)
 	if err == nil && a.config.Engine.Clustered() {
 		err = a.lead(c, p, req)
 	}
@@ -92,6 +93,10 @@ func (a api) order(c *call, req *pb.AppendRequest) ordered {
 	o.count, o.size = batch.Count, len(batch.Payload)
 	o.warning = a.warnOfSeconds(c, cmp.Or(req.Log, DefaultLog), req.Records)
 	o.ticket, o.err = p.Append(batch, conditions)
+	if o.err == nil && o.ticket.Result().Duplicate {
+		o.repetition = newRepetition(c, log, p, conditions.Producer.Sequence, batch, o.ticket.Result())
+		o.ack = pb.Ack_ACK_QUORUM // only a durable original can be read
+	}
 	return o
 }
 
@@ -105,17 +110,17 @@ func (a api) pace(c *call) error {
 	return a.appendRate.Take(c.ctx, c.in.Caller, int(c.received), patience)
 }
 
-func (a api) prepare(c *call, req *pb.AppendRequest) (p engine.Partition, b entry.Batch, err error) {
+func (a api) prepare(c *call, req *pb.AppendRequest) (log *engine.Log, p engine.Partition, b entry.Batch, err error) {
 	name, err := a.authorize(c, auth.Append, req.Log)
 	switch {
 	case err != nil:
-		return nil, b, err
+		return nil, nil, b, err
 	case pb.Ack_name[int32(req.Ack)] == "":
-		return nil, b, reason.New(reason.Invalid, "unknown ack %d", req.Ack)
+		return nil, nil, b, reason.New(reason.Invalid, "unknown ack %d", req.Ack)
 	case req.Producer != nil && req.Producer.Id == 0:
-		return nil, b, reason.New(reason.Invalid, "the id of the producer is 0, want any other number")
+		return nil, nil, b, reason.New(reason.Invalid, "the id of the producer is 0, want any other number")
 	}
-	log, p, err := a.find(c, name, req.Partition)
+	log, p, err = a.find(c, name, req.Partition)
 	if reason.Of(err) == reason.NoSuchLog && a.config.AutoCreate && req.Partition == 0 && len(req.Records) > 0 {
 		if _, err = a.create(c, name, nil); err == nil || reason.Of(err) == reason.LogExists {
 			log, p, err = a.find(c, name, req.Partition)
@@ -125,7 +130,7 @@ func (a api) prepare(c *call, req *pb.AppendRequest) (p engine.Partition, b entr
 		b, err = c.pack(log, req.Records)
 		err = cmp.Or(err, checkReadable(req.Records, b))
 	}
-	return p, b, err
+	return log, p, b, err
 }
 
 // pack borrows the memory for the compression of the log, if it has one.
@@ -158,6 +163,9 @@ func (o ordered) mayBeStored(ctx context.Context) bool {
 func (a api) answer(ctx context.Context, o ordered) (*pb.AppendResponse, error) {
 	if o.err == nil && o.ack != pb.Ack_ACK_NONE {
 		o.err = o.ticket.Wait(ctx)
+	}
+	if o.err == nil && o.repetition != nil {
+		o.err = o.repetition.check()
 	}
 	if o.err != nil {
 		return nil, o.err

@@ -1,11 +1,13 @@
 package server_test
 
 import (
+	"fmt"
 	"log/slog"
 	"net/http"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -14,25 +16,47 @@ import (
 
 const postRecords = "POST /v1/logs/default/records"
 
-func TestAJSONDocumentIsOneValue(t *testing.T) {
-	r := start(t, server.Config{})
-	for _, document := range []string{`{"item": "tea"}`, `{"id":1,"lines":[{"item":"tea"}]}`, "{\r\n\"order\": {\"value\": 3}}\n"} {
-		answer := r.request(postRecords+"?key=k", "\uFEFF"+document, asJSON)
-		require.Equal(t, http.StatusCreated, answer.StatusCode, document)
-		require.Equal(t, "200 "+strings.TrimSuffix(document, "\n"), r.curl("GET "+answer.Header.Get("Location"), ""))
-	}
+// shapes has what release 1a442383 stored for each body, as key=value for each record. "-" is a refusal.
+// A "!" marks a body that the server now refuses.
+var shapes = []struct{ body, json, ndjson, jsonl string }{
+	{`{"records":[{"key":"k","value":"v"},{"value":2}]}`, "k=v =2", "-", `={"records":[{"key":"k","value":"v"},{"value":2}]}`},
+	{`{"Records":[{"value":"v"}]}`, "!=v", "-", `={"Records":[{"value":"v"}]}`},
+	{`{"records":[{"value":"a","Value":"b"}]}`, "!=b", "-", `={"records":[{"value":"a","Value":"b"}]}`},
+	{`{"sensor":"a","temp":21.5}`, `!={"sensor":"a","temp":21.5}`, "-", `={"sensor":"a","temp":21.5}`},
+	{`{"sensor":"a","value":21.5}`, "-", "-", `={"sensor":"a","value":21.5}`},
+	{`{"items":[1]}`, "-", "-", `={"items":[1]}`},
+	{`[{"value":"a"}]`, "-", "-", `=[{"value":"a"}]`},
+	{`{"key":"a","value":1}`, "-", "a=1", "!a=1"},
+	{`{"value":{"key":"a","value":1}}`, "-", `={"key":"a","value":1}`, `!={"key":"a","value":1}`},
+	{`{"offset":120,"value":3}`, "-", "!=3", "!=3"},
+	{`{"offset":120,"timestamp_ms":5,"value":3}`, "-", "=3", "!=3"},
+	{`{"Key":"a"}`, "-", "!a=", "!a="},
+	{`{"\u212aey":"a"}`, "-", "!a=", "!a="},
+	{"{}\n{ }", "-", "= =", "!= ="},
+	{"{}\n{\"value\":1}", "-", "= =1", "!= =1"},
+	{"{}\n{\"id\":1}", "-", "-", `={} ={"id":1}`},
+	{"{}\nnull", "-", "-", `={} =null`},
+	{"{\"id\":1}\n{\"value\":1}", "-", "-", "-"},
+	{"{\"value\":1}\n{\"id\":1}", "-", "-", "-"},
 }
 
-func TestAMistypedListOfRecordsIsNoDocument(t *testing.T) {
+func TestABodyIsStoredAsBeforeOrRefused(t *testing.T) {
 	r := start(t, server.Config{})
-	for _, body := range []string{
-		`[{"value":"a"}]`, `{"value":"a"}`, `{"kye":"k","Value":"a"}`, `{"record":{"value":"a"}}`, `{"recods":[{"valeu":"a"}]}`,
-		`{"log":"l","messages":[{"value":"a"}]}`, `{"log":"l","records":[{"value":"a"}]}`, `{"a":1}{"a":2}`, `{"a":1`, `{"a":1,}`, "{\"a\":\"\xff\"}",
-	} {
-		require.Regexp(t, "^400 .*another Content-Type", r.curl(postRecords, body, asJSON), body)
+	for _, s := range shapes {
+		for kind, want := range map[string]string{asJSON: s.json, asNDJSON: s.ndjson, asJSONL: s.jsonl, "Content-Type: application/octet-stream": "=" + s.body} {
+			next := r.stats().Next
+			status := r.request(postRecords, s.body, kind).StatusCode
+			var stored []string
+			for _, record := range r.recordsFrom(next) {
+				stored = append(stored, fmt.Sprintf("%s=%s", record.Key, record.Value))
+			}
+			if want == "-" || want[0] == '!' {
+				assert.Equal(t, http.StatusBadRequest, status, "%s, %s", s.body, kind)
+				want = ""
+			}
+			assert.Equal(t, want, strings.Join(stored, " "), "%s, %s", s.body, kind)
+		}
 	}
-	require.Regexp(t, "^400 .*no records", r.curl(postRecords, "{}", asJSON))
-	require.Zero(t, r.stats().Next)
 }
 
 func TestAContentTypeMustNameOneType(t *testing.T) {

@@ -42,6 +42,8 @@
 //	rpc.go      api over connect; codec.go decodes its requests, and webtext.go gRPC-Web's text form
 //	refusal.go  lets gRPC clients repeat a refused call; largest.go keeps records within their limit
 //	http.go     api over plain HTTP; httpappend.go and httptail.go have the two larger routes
+//	redirect.go sends a client of plain HTTP to the leader
+//	repeated.go compares a repeated append with its original
 //	samelog.go  keeps a reader over plain HTTP from going on in another log of the same name
 //	health.go   /livez, /readyz and grpc.health.v1; certificates.go warns of expiries
 //	metrics.go  /metrics; lag.go has the lag of groups, clustermetrics.go the leaders

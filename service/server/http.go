@@ -8,6 +8,7 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -74,6 +75,18 @@ func (s *Server) route(pattern string, serve func(*exchange) error, parameters .
 	})
 }
 
+// dispatch passes a request to its route. It refuses a path of the API with an empty name, because the
+// mux would redirect /v1/logs//records to the log "records".
+func (s *Server) dispatch(w http.ResponseWriter, r *http.Request) {
+	escaped := r.URL.EscapedPath()
+	if !strings.Contains(escaped, "/v1/") || escaped == path.Clean(escaped) {
+		s.mux.ServeHTTP(w, r)
+		return
+	}
+	x := &exchange{api: api{s}, call: callOf(r.Context()), w: w, r: r}
+	x.refuse(reason.New(reason.Invalid, `the path %.300q has a name that is empty, "." or ".."`, escaped))
+}
+
 func (x *exchange) parseQuery(known []string) (err error) {
 	if x.r.URL.RawQuery == "" {
 		return nil
@@ -85,6 +98,8 @@ func (x *exchange) parseQuery(known []string) (err error) {
 			return reason.New(reason.Invalid, "unknown parameter %.40q; this route has: %s", name, cmp.Or(strings.Join(known, ", "), "none"))
 		} else if len(values) > 1 {
 			return reason.New(reason.Invalid, "the parameter %s is there %d times", name, len(values))
+		} else if values[0] == "" { // a script's variable may be unset
+			return reason.New(reason.Invalid, "the parameter %s is empty: give it a value, or leave it out", name)
 		}
 	}
 	return nil
@@ -102,30 +117,11 @@ func (x *exchange) refuse(err error) {
 	if e.Info.Reason == reason.Unauthenticated {
 		x.w.Header().Set("WWW-Authenticate", "Bearer")
 	}
-	status := cmp.Or(x.refusal, reason.CodesOf(e.Info.Reason).HTTP)
 	if e.Info.Reason == reason.NotLeader {
-		status = x.sendOn(e)
+		x.sendOn(e)
+		return
 	}
-	x.write(status, errorJSON(e))
-}
-
-// noRedirectHeader comes from the page. A browser shows a script neither the target nor the body of a redirect.
-const noRedirectHeader = "Tidemark-No-Redirect"
-
-// sendOn sets the headers that help a client to the leader, and returns the status.
-func (x *exchange) sendOn(e *reason.Error) int {
-	header, leader, shared := x.w.Header(), e.Info.LeaderAddress, x.api.sharesAddress(e)
-	if shared || leader == "" {
-		header.Set("Connection", "close") // a balancer may give the next connection to another member
-	}
-	known := shared || leader != "" && leader != x.api.config.Engine.Self().ClientAddress
-	// With --location-trusted, curl would send its token to the leader even without TLS.
-	if known && x.r.Header.Get(noRedirectHeader) == "" && (x.r.TLS == nil || strings.HasPrefix(leader, "https://")) {
-		header.Set("Location", strings.TrimRight(leader, "/")+x.r.URL.RequestURI())
-		return http.StatusTemporaryRedirect
-	}
-	header.Set("Retry-After", "1")
-	return http.StatusServiceUnavailable
+	x.write(cmp.Or(x.refusal, reason.CodesOf(e.Info.Reason).HTTP), errorJSON(e))
 }
 
 func errorJSON(e *reason.Error) []byte { return append(plain.Append([]byte(`{"error":`), e.Info), '}') }
@@ -218,6 +214,26 @@ func (x *exchange) readUncommitted() bool {
 	return text == "read_uncommitted"
 }
 
+// hasPartitions reports whether the log has more than one partition, as far as this member knows.
+func (x *exchange) hasPartitions() bool {
+	log, err := x.api.config.Engine.Log(x.log)
+	return err == nil && log.Config.Partitions > 1
+}
+
+// checkPartition refuses a request that names no partition of a log with several. Partition 0 would
+// pass for the whole log.
+func (x *exchange) checkPartition(action auth.Action) error {
+	if x.query.Has("partition") {
+		return nil
+	}
+	log, _, err := x.api.partition(x.call, action, x.log, 0)
+	if err == nil && log.Config.Partitions > 1 {
+		return reason.New(reason.Invalid, "log %s has %d partitions: name one with the parameter partition, from 0 to %d",
+			x.log, log.Config.Partitions, log.Config.Partitions-1)
+	}
+	return err
+}
+
 func (x *exchange) body() ([]byte, error) {
 	if encoding := x.r.Header.Get("Content-Encoding"); encoding != "" && encoding != "identity" {
 		x.refusal = http.StatusUnsupportedMediaType
@@ -307,6 +323,8 @@ func (x *exchange) offsets() error {
 	req := &pb.GetOffsetsRequest{Log: x.log, Partition: x.uint32("partition"), TimestampMs: x.timestamp(), Consistency: x.consistency(), ReadUncommitted: x.readUncommitted()}
 	if x.err != nil {
 		return x.err
+	} else if err := x.checkPartition(auth.Read); err != nil {
+		return err
 	}
 	return x.reply(x.api.GetOffsets(x.r.Context(), req))
 }
@@ -316,6 +334,8 @@ func (x *exchange) trim() error {
 	req := &pb.TrimRequest{Log: x.log, Partition: x.uint32("partition"), Before: before}
 	if x.err != nil {
 		return x.err
+	} else if err := x.checkPartition(auth.Trim); err != nil {
+		return err
 	}
 	return x.reply(x.api.Trim(x.r.Context(), req))
 }
@@ -328,6 +348,10 @@ func (x *exchange) getLog() error {
 	if _, err := x.api.authorize(x.call, auth.Read, x.log); err != nil && (reason.Of(err) != reason.Denied || !x.api.config.Guard.Sees(x.call.principal, x.log)) {
 		return err
 	}
+	return x.describeLog()
+}
+
+func (x *exchange) describeLog() error {
 	if err := x.api.refresh(x.r.Context()); err != nil {
 		return err
 	}
@@ -338,7 +362,7 @@ func (x *exchange) getLog() error {
 	return x.reply(x.api.describe(log), nil)
 }
 
-// putLog creates a log, or replaces its configuration. With "If-None-Match: *" it only creates.
+// putLog creates a log, or replaces its configuration. Without a body, or with "If-None-Match: *", it only creates.
 func (x *exchange) putLog() error {
 	if err := x.api.administer(x.call, x.log); err != nil {
 		return err
@@ -348,7 +372,9 @@ func (x *exchange) putLog() error {
 		return err
 	}
 	config := new(pb.LogConfig)
-	if body, err = plain.UTF8(body); len(bytes.TrimSpace(body)) > 0 {
+	body, err = plain.UTF8(body)
+	hasConfig := len(bytes.TrimSpace(body)) > 0
+	if hasConfig {
 		err = protojson.Unmarshal(body, config)
 	}
 	if err != nil {
@@ -357,6 +383,8 @@ func (x *exchange) putLog() error {
 	info, err := x.api.CreateLog(x.r.Context(), &pb.CreateLogRequest{Log: x.log, Config: config})
 	if exists := reason.Of(err) == reason.LogExists; exists && x.r.Header.Get("If-None-Match") == "*" {
 		x.refusal = http.StatusPreconditionFailed
+	} else if exists && !hasConfig {
+		return x.describeLog()
 	} else if exists {
 		return x.reply(x.api.UpdateLog(x.r.Context(), &pb.UpdateLogRequest{Log: x.log, Config: config}))
 	} else if err == nil {

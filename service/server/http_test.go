@@ -75,7 +75,13 @@ func TestBadHTTPRequestsAreRefused(t *testing.T) {
 		`400 .*If-Next-Offset is \\"\\"`:     {post, "x", "If-Next-Offset: "},
 		`400 .*Producer-Sequence is`:         {post, "x", "Producer-Id: 1"},
 		`400 .*the producer is 0`:            {post, "x", "Producer-Id: 0", "Producer-Sequence: 0"},
-		`400 .*another Content-Type`:         {post, `{"value":3}`, asJSON},
+		`400 .*Producer-Epoch is \\"\\"`:     {post, "x", "Producer-Id: 1", "Producer-Sequence: 0", "Producer-Epoch: "},
+		`400 .*parameter key is empty`:       {post + "?key=", "x"},
+		`400 .*parameter log_id is empty`:    {"GET /v1/logs/default/records?log_id=", ""},
+		`400 .*parameter prefix is empty`:    {"GET /v1/logs?prefix", ""},
+		`400 .*logs//records.* is empty`:     {"POST /v1/logs//records", "x"},
+		`400 .*groups//offsets.* is empty`:   {"DELETE /v1/groups//offsets", ""},
+		`400 .*as it is`:                     {post, `{"value":3}`, asJSON},
 		`400 .*unknown field \\"val`:         {post, `{"records":[{},{"val":""}]}`, asJSON},
 		`400 .*line 2: unexpected EOF`:       {post, "{}\n{\"value\":", asNDJSON},
 		`400 .*has no records`:               {post, "\n", asNDJSON},
@@ -98,7 +104,7 @@ func TestBadHTTPRequestsAreRefused(t *testing.T) {
 
 func TestTheTypeOfABodySaysHowManyRecordsItHas(t *testing.T) {
 	r := start(t, server.Config{})
-	const post, two = "POST /v1/logs/default/records", "\uFEFF{\"value\":{}}\r\n\uFEFF{\"value\":2}\r\n"
+	const post, two = "POST /v1/logs/default/records", "\uFEFF{\"id\":{}}\r\n\uFEFF{\"id\":2}\r\n"
 	for _, kind := range []string{"application/ndjson", "application/jsonl", "application/x-jsonlines", "Application/JSONLines; charset=utf-8"} {
 		require.Contains(t, r.curl(post, two, "Content-Type: "+kind), `"count":2`, kind)
 	}
@@ -109,6 +115,47 @@ func TestTheTypeOfABodySaysHowManyRecordsItHas(t *testing.T) {
 		require.Contains(t, r.curl(post, document, asForm), `"count":1`, document)
 	}
 	require.Regexp(t, `^201 .*"partitions":2`, r.curl("PUT /v1/logs/b", "\uFEFF{\"partitions\":2}"))
+}
+
+func TestAPutWithoutABodyLeavesALogAsItIs(t *testing.T) {
+	r := start(t, server.Config{})
+	require.Regexp(t, "^201 ", r.curl("PUT /v1/logs/a", `{"compact":true,"retention_ms":60000}`))
+	before := r.curl("GET /v1/logs/a", "")
+	require.Equal(t, before, r.curl("PUT /v1/logs/a", ""))
+	require.Equal(t, before, r.curl("PUT /v1/logs/a", "\n", asJSON))
+	require.Regexp(t, "^412 ", r.curl("PUT /v1/logs/a", "", "If-None-Match: *"))
+	require.Regexp(t, `^200 .*"compact":false`, r.curl("PUT /v1/logs/a", "{}"))
+}
+
+func TestARequestNamesOneOfSeveralPartitions(t *testing.T) {
+	r := start(t, server.Config{AutoCreate: true})
+	require.Regexp(t, "^201 ", r.curl("POST /v1/logs/a/records?key=k", "x"))
+	tail := r.request("GET /v1/logs/a/tail", "")
+	require.Regexp(t, "^200 ", r.curl("PUT /v1/logs/a", `{"partitions":2}`))
+
+	location := r.request("POST /v1/logs/a/records", "no key").Header.Get("Location")
+	require.Equal(t, "200 no key", r.curl("GET "+location, ""))
+	events, err := io.ReadAll(tail.Body)
+	require.NoError(t, err)
+	require.Regexp(t, "event: failure\n.*has 2 partitions", string(events))
+
+	for _, request := range [][]string{
+		{"GET /v1/logs/a/records?", ""},
+		{"GET /v1/logs/a/records/0?", ""},
+		{"GET /v1/logs/a/tail?from=0&stop_at=1&", ""},
+		{"GET /v1/logs/a/offsets?", ""},
+		{"POST /v1/logs/a/trim?before=1&", ""},
+		{"POST /v1/logs/a/records?key=k&", "x"},
+		{"POST /v1/logs/a/records?key=k&", "1", asJSONL},
+		{"POST /v1/logs/a/records?", `{"records":[{"value":"v"},{"key":""}]}`, asJSON},
+		{"POST /v1/logs/a/records?", `{"key_base64":"/w=="}`, asNDJSON},
+	} {
+		require.Regexp(t, "^400 .*has 2 partitions.*parameter partition", r.curl(request[0], request[1], request[2:]...), request)
+		require.Regexp(t, "^20[01] ", r.curl(request[0]+"partition=0", request[1], request[2:]...), request)
+	}
+	const commit = "POST /v1/groups/g/offsets"
+	require.Regexp(t, "^400 .*has 2 partitions", r.curl(commit, `{"offsets":[{"log":"a","offset":1}]}`))
+	require.Equal(t, "204 ", r.curl(commit, `{"offsets":[{"log":"a","partition":0,"offset":1}]}`))
 }
 
 func TestTailOverHTTP(t *testing.T) {

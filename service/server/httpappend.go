@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"math"
 	"mime"
 	"net/http"
@@ -18,6 +17,8 @@ import (
 )
 
 const ndjson = "application/x-ndjson"
+
+const asItIs = "application/octet-stream stores the body as it is"
 
 const recordStart = `\{\s*"(?:(?:key|value)(?:_base64)?|headers|offset|timestamp_ms)"\s*:`
 
@@ -52,12 +53,18 @@ func (x *exchange) append() error {
 	if req.Records, err = x.records(); err != nil {
 		return err
 	}
+	if slices.ContainsFunc(req.Records, func(r *pb.Record) bool { return r.Key != nil }) {
+		// Clients hash keys differently, so the server cannot tell where the other records of a key are.
+		if err := x.checkPartition(auth.Append); err != nil && reason.Of(err) != reason.NoSuchLog {
+			return err
+		}
+	}
 	answer, err := x.api.Append(x.r.Context(), req)
 	if err != nil {
 		return err
 	}
 	location := "/v1/logs/" + x.log + "/records/" + strconv.FormatUint(answer.BaseOffset, 10)
-	if req.Partition > 0 {
+	if x.hasPartitions() {
 		location += "?partition=" + strconv.Itoa(int(req.Partition))
 	}
 	x.w.Header().Set("Location", location)
@@ -66,7 +73,7 @@ func (x *exchange) append() error {
 }
 
 func (x *exchange) header(name string, limit uint64) uint64 {
-	return x.number(name, x.r.Header.Get(name), limit)
+	return x.number(name, strings.Join(x.r.Header[name], ", "), limit)
 }
 
 func (x *exchange) producer() *pb.ProducerRef {
@@ -74,47 +81,43 @@ func (x *exchange) producer() *pb.ProducerRef {
 	if h["Producer-Id"] == nil && h["Producer-Epoch"] == nil && h["Producer-Sequence"] == nil {
 		return nil
 	}
-	return &pb.ProducerRef{
-		Id:       x.header("Producer-Id", math.MaxUint64),
-		Epoch:    uint32(x.number("Producer-Epoch", cmp.Or(h.Get("Producer-Epoch"), "0"), math.MaxUint32)),
-		Sequence: uint32(x.header("Producer-Sequence", entry.MaxSequence)),
+	ref := &pb.ProducerRef{Id: x.header("Producer-Id", math.MaxUint64), Sequence: uint32(x.header("Producer-Sequence", entry.MaxSequence))}
+	if h["Producer-Epoch"] != nil {
+		ref.Epoch = uint32(x.header("Producer-Epoch", math.MaxUint32))
 	}
+	return ref
 }
 
-// records reads the body. It is a list of records in JSON or NDJSON, lines of values, or else one value.
+// records reads the body. Its media type alone says which shape it has.
 func (x *exchange) records() ([]*pb.Record, error) {
 	body, err := x.body()
 	if err != nil {
 		return nil, err
 	}
-	kind, err := mediaType(x.r.Header)
-	if err != nil {
+	switch kind, err := mediaType(x.r.Header); {
+	case err != nil:
 		return nil, err
-	}
-	list, lines := kind == "application/json", strings.Contains(kind, "json") && jsonLines.MatchString(kind)
-	if list {
-		if document, ok := plain.Document(body); ok {
-			body, list = document, false
-		}
-	}
-	if lines && kind != ndjson && plain.StartsWithValue(body) {
+	case kind == "application/json":
+		return x.envelopes(body, parseList)
+	case kind == ndjson:
+		return x.envelopes(body, parseLines)
+	case strings.Contains(kind, "json") && jsonLines.MatchString(kind):
 		return x.valueLines(body)
+	default:
+		return []*pb.Record{{Key: x.key(), Value: body}}, checkValue(kind, body)
 	}
-	if !list && !lines {
-		if err := checkValue(kind, body); err != nil {
-			return nil, err
-		}
-		return []*pb.Record{{Key: x.key(), Value: body}}, nil
-	} else if x.query.Has("key") {
-		return nil, reason.New(reason.Invalid, "with %s the key belongs in each record, not in the query", kind)
-	}
+}
+
+// envelopes returns the records of a body that describes each one in JSON.
+func (x *exchange) envelopes(body []byte, parse func([]byte) ([]*pb.Record, error)) ([]*pb.Record, error) {
 	if err := x.call.bookDecoded(len(body), countJSON(body)); err != nil {
 		return nil, err
 	}
-	if lines {
-		return parseLines(kind, body)
+	records, err := parse(body)
+	if err == nil && x.query.Has("key") {
+		return nil, reason.New(reason.Invalid, "with envelopes, the key belongs in each record, not in the query")
 	}
-	return parseList(body)
+	return records, err
 }
 
 // key returns the parameter key, or nil if the query lacks it.
@@ -122,10 +125,10 @@ func (x *exchange) key() []byte {
 	if !x.query.Has("key") {
 		return nil
 	}
-	return append([]byte{}, x.query.Get("key")...)
+	return []byte(x.query.Get("key"))
 }
 
-// valueLines returns one record for each line of a body whose lines have no envelopes.
+// valueLines returns one record for each line of a body.
 func (x *exchange) valueLines(body []byte) ([]*pb.Record, error) {
 	count, key := 0, x.key()
 	for range plain.Lines(body) {
@@ -134,14 +137,13 @@ func (x *exchange) valueLines(body []byte) ([]*pb.Record, error) {
 	if err := x.call.bookDecoded(len(body), count); err != nil {
 		return nil, err
 	}
-	records, warning, err := plain.ParseValues(body)
+	records, err := plain.ParseValues(body)
 	if err != nil {
 		return nil, reason.New(reason.Invalid, "%.300v", err)
 	}
 	for _, r := range records {
 		r.Key = key
 	}
-	x.call.warn(warning)
 	return records, nil
 }
 
@@ -161,7 +163,6 @@ func mediaType(header http.Header) (string, error) {
 
 // checkValue refuses a body that the sender does not mean as one value.
 func checkValue(kind string, body []byte) error {
-	const asItIs = "application/octet-stream stores the body as it is"
 	switch kind {
 	case "multipart/form-data":
 		return reason.New(reason.Invalid, "the body is a multipart form: send the file itself, as curl --data-binary @FILE does; %s", asItIs)
@@ -175,33 +176,21 @@ func checkValue(kind string, body []byte) error {
 }
 
 // parseLines reads lines that must all be envelopes.
-func parseLines(kind string, body []byte) (records []*pb.Record, err error) {
+func parseLines(body []byte) (records []*pb.Record, err error) {
 	for number, line := range plain.Lines(body) {
 		record, err := plain.ParseRecord(line)
 		if err != nil {
-			return nil, reason.New(reason.Invalid, "line %d: %.200v%s", number, err, adviseOnLine(kind, line))
+			return nil, reason.New(reason.Invalid, "line %d: %.200v; %s takes envelopes, and application/jsonl takes JSON of your own", number, err, ndjson)
 		}
 		records = append(records, record)
 	}
 	return records, nil
 }
 
-// adviseOnLine returns the end of the error for a line that is no valid envelope.
-func adviseOnLine(kind string, line []byte) string {
-	switch {
-	case !plain.IsValue(line):
-		return ""
-	case kind == ndjson:
-		return "; with application/jsonl, lines without an envelope are stored as they are"
-	}
-	return "; an earlier line has only the fields of a record, so " + plain.WrapAdvice
-}
-
 func parseList(body []byte) ([]*pb.Record, error) {
 	records, err := plain.ParseRecords(body)
 	if err != nil {
-		return nil, reason.New(reason.Invalid,
-			`%.200v; want {"records":[{"value":"…"}]}, or another Content-Type to store the body as it is`, err)
+		return nil, reason.New(reason.Invalid, `%.200v; application/json takes {"records":[{"value":"…"}]}, and %s`, err, asItIs)
 	}
 	return records, nil
 }

@@ -140,9 +140,16 @@ func (x *exchange) commitOffsets(name string) error {
 	} else if err := x.call.bookDecoded(len(body), countJSON(body)); err != nil {
 		return err
 	}
-	offsets, err := parseOffsets(body)
+	offsets, unplaced, err := parseOffsets(body)
 	if err != nil {
 		return reason.New(reason.Invalid, `the offsets: %.300v; want {"offsets": [{"log": "NAME", "partition": 0, "offset": 0}]}`, err)
+	}
+	for _, name := range unplaced {
+		if log, _, err := x.api.partition(x.call, auth.Read, name, 0); err != nil {
+			return err
+		} else if log.Config.Partitions > 1 {
+			return reason.New(reason.Invalid, `log %s has %d partitions: name one with the field "partition"`, name, log.Config.Partitions)
+		}
 	}
 	if _, err = x.api.CommitOffsets(x.r.Context(), &pb.CommitOffsetsRequest{Group: name, Offsets: offsets}); err == nil {
 		x.w.WriteHeader(http.StatusNoContent)
@@ -150,26 +157,34 @@ func (x *exchange) commitOffsets(name string) error {
 	return err
 }
 
-// parseOffsets takes what fetchOffsets answers. It refuses an item without an offset, which would
-// send the group back to 0.
-func parseOffsets(body []byte) ([]*pb.GroupOffset, error) {
-	body, err := plain.UTF8(body)
+// parseOffsets takes what fetchOffsets answers. It also returns the logs of the items without a partition.
+// It refuses an item without a log or an offset, which would move the group in the default log, or back to 0.
+func parseOffsets(body []byte) (offsets []*pb.GroupOffset, unplaced []string, err error) {
+	body, err = plain.UTF8(body)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	var given struct {
-		Offsets []struct{ Offset *json.Number }
+		Offsets []struct {
+			Log               string
+			Partition, Offset *json.Number
+		}
 	}
 	list := new(pb.FetchOffsetsResponse)
 	if err := cmp.Or(protojson.Unmarshal(body, list), json.Unmarshal(body, &given)); err != nil {
-		return nil, err
+		return nil, nil, err
 	} else if len(list.Offsets) == 0 {
-		return nil, errors.New("there are none")
+		return nil, nil, errors.New("there are none")
 	}
 	for i, o := range given.Offsets {
-		if o.Offset == nil {
-			return nil, fmt.Errorf("item %d has no offset", i)
+		switch {
+		case o.Offset == nil:
+			return nil, nil, fmt.Errorf("item %d has no offset", i)
+		case o.Log == "":
+			return nil, nil, fmt.Errorf("item %d has no log", i)
+		case o.Partition == nil:
+			unplaced = append(unplaced, o.Log)
 		}
 	}
-	return list.Offsets, nil
+	return list.Offsets, unplaced, nil
 }

@@ -69,25 +69,26 @@ func TestGroupRoutesTakeAnyName(t *testing.T) {
 func TestBadGroupRequestsChangeNothing(t *testing.T) {
 	r := start(t, server.Config{})
 	r.put("a")
-	const post, zero = "POST /v1/groups/g/offsets", `{"offsets":[{"offset":0}]}`
+	const post, zero = "POST /v1/groups/g/offsets", `{"offsets":[{"log":"default","offset":0}]}`
 	require.Equal(t, "204 ", r.curl(post, commitOne))
 	before := r.curl("GET /v1/groups", "")
 	for want, request := range map[string][]string{
 		`400 .*the offsets: .*want {`:      {post, ""},
 		`400 .*there are none`:             {post, "{}"},
-		`400 .*item 1 has no offset`:       {post, `{"offsets":[{"offset":0},{"log":"default"}]}`},
+		`400 .*item 1 has no offset`:       {post, `{"offsets":[{"log":"default","offset":0},{"log":"default"}]}`},
 		`400 .*item 0 has no offset`:       {post, `{"offsets":[{"offset":null}]}`},
 		`400 .*unknown field \\"group`:     {post, `{"group":"h","offsets":[{"offset":0}]}`},
 		`400 .*invalid value.*-1`:          {post, `{"offsets":[{"offset":-1}]}`},
 		`400 .*not the name of a group`:    {"POST /v1/groups/a%0Ab/offsets", zero},
-		`400 .*\\"\\" is not the name`:     {"DELETE /v1/groups/-?name=", ""},
+		`400 .*item 0 has no log`:          {post, `{"offsets":[{"log":"","offset":0}]}`},
+		`400 .*parameter name is empty`:    {"DELETE /v1/groups/-?name=", ""},
 		`400 .*with the parameter name`:    {"DELETE /v1/groups/h?name=g", ""},
 		`400 .*idle_ms is`:                 {"DELETE /v1/groups/g?idle_ms=1h", ""},
 		`400 .*stale is`:                   {"GET /v1/groups?stale=yes", ""},
 		`403 .*another origin`:             {post, zero, "Sec-Fetch-Site: cross-site"},
 		`403 .*may not change anything`:    {"DELETE /v1/groups/g", "", "Origin: http://other.test"},
-		`404 .*no log ghost`:               {post, `{"offsets":[{"offset":0},{"log":"ghost","offset":0}]}`},
-		`416 .*9007199254740993 is beyond`: {post, `{"offsets":[{"offset":9007199254740993}]}`},
+		`404 .*no log ghost`:               {post, `{"offsets":[{"log":"default","offset":0},{"log":"ghost","offset":0}]}`},
+		`416 .*9007199254740993 is beyond`: {post, `{"offsets":[{"log":"default","offset":9007199254740993}]}`},
 	} {
 		require.Regexp(t, "^"+want, r.curl(request[0], request[1], request[2:]...))
 	}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/tidemark/tidemark/service/auth"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/plain"
 )
@@ -57,6 +58,9 @@ func (x *exchange) tail() error {
 	}
 	begun := false
 	err := x.api.tail(x.r.Context(), req, func(answer *pb.ReadResponse) error {
+		if err := x.checkPartition(auth.Read); err != nil { // the log may have got more
+			return err
+		}
 		if !begun {
 			if err := x.checkSameLog(answer.LogId); err != nil {
 				return err

@@ -24,7 +24,7 @@ func (r *rig) recordsFrom(offset uint64) []*pb.Record {
 	return answer.Records
 }
 
-func TestEachLineWithoutAnEnvelopeIsAValue(t *testing.T) {
+func TestEachLineIsAValue(t *testing.T) {
 	r := start(t, server.Config{})
 	longList := "[" + strings.Repeat("0,", 100_000) + "0]" // its elements are no records
 	for body, want := range map[string][]string{
@@ -46,55 +46,27 @@ func TestEachLineWithoutAnEnvelopeIsAValue(t *testing.T) {
 	}
 }
 
-func TestALineWithAValueAndOtherFieldsIsStoredWhole(t *testing.T) {
-	r := start(t, server.Config{})
-	lines := []string{`{"id":1}`, `{"value":21.5,"unit":"C"}`, `{"kye":"k","value":"v"}`}
-	answer := r.request(postRecords, strings.Join(lines, "\n"), asJSONL)
-	require.Contains(t, answer.Header.Get(warningHeader), `line 2 has the field "value"`)
-	require.Equal(t, lines, values(r.recordsFrom(0)))
-}
-
-func TestAListOnTheOnlyLineIsOneValueWithAWarning(t *testing.T) {
-	r := start(t, server.Config{})
-	const list = `[{"value":"a"},{"value":"b"}]`
-	require.Contains(t, r.request(postRecords, list, asJSONL).Header.Get(warningHeader), "the value of one record")
-	require.Equal(t, []string{list}, values(r.recordsFrom(0)))
-}
-
-func TestLinesOfEnvelopesAreRecords(t *testing.T) {
-	r := start(t, server.Config{})
-	require.Regexp(t, "^201 ", r.curl(postRecords, "{}\n{\"key\":\"k\",\"value\":\"a\"}\n{\"Value\":{\"id\":1}}", asJSONL))
-	stored := r.recordsFrom(0)
-	require.Equal(t, []string{"", "a", `{"id":1}`}, values(stored))
-	require.Equal(t, "k", string(stored[1].Key))
-}
-
-func TestTheParameterKeyGoesToEachLineWithoutAnEnvelope(t *testing.T) {
+func TestTheParameterKeyGoesToEachLine(t *testing.T) {
 	r := start(t, server.Config{})
 	require.Regexp(t, `^201 .*"count":2`, r.curl(postRecords+"?key=k", "1\n2", asJSONL))
 	for _, record := range r.recordsFrom(0) {
 		require.Equal(t, "k", string(record.Key))
 	}
-	require.Regexp(t, "^400 .*key belongs in each record", r.curl(postRecords+"?key=k", `{"value":1}`, asJSONL))
 }
 
 func TestDoubtfulLinesAreRefused(t *testing.T) {
 	r := start(t, server.Config{})
 	for body, want := range map[string]string{
-		"{\"id\":1}\n\n{\"value\":3}":                 "400 .*line 3 has only the fields of a record.*give each line an envelope",
-		"{\"value\":3}\n{\"value\":3,\"unit\":\"C\"}": "400 .*line 2: .*unknown field.*give each line an envelope",
-		"{\"value\":3}\n4":                            "400 .*line 2: .*give each line an envelope",
-		`{"value_base64":"?"}`:                        "400 .*line 1: .*base64",
-		`{"value":1,"value":2}`:                       "400 .*line 1: .*duplicate",
-		"{\"id\":1}\n{\"id\":":                        "400 .*line 2: .*one whole JSON value",
-		"{\n\"id\": 1\n}":                             "400 .*line 1: ",
-		`{"id":1}{"id":2}`:                            "400 .*line 1: .*one whole JSON value",
-		"{\"id\":1}\r{\"id\":2}":                      "400 .*line 1: .*one whole JSON value",
-		"id,name\n1,tea":                              "400 .*line 1: .*one whole JSON value",
-		"{\"id\":\"\xff\"}":                           "400 .*line 1: .*not valid UTF-8",
-		"\xff\xfe1\x00\n\x00":                         "400 .*line 1: .*UTF-16",
-		"\r\n":                                        "400 .*no records",
-		strings.Repeat("1\n", 100_003):                "413 .*records and headers",
+		"{\"id\":1}\n\n{\"value\":3}":  "400 .*line 3 has only fields of an envelope.*application/x-ndjson",
+		"{\"id\":1}\n{\"id\":":         "400 .*line 2: .*one whole JSON value",
+		"{\n\"id\": 1\n}":              "400 .*line 1: ",
+		`{"id":1}{"id":2}`:             "400 .*line 1: .*one whole JSON value",
+		"{\"id\":1}\r{\"id\":2}":       "400 .*line 1: .*one whole JSON value",
+		"id,name\n1,tea":               "400 .*line 1: .*one whole JSON value",
+		"{\"id\":\"\xff\"}":            "400 .*line 1: .*not valid UTF-8",
+		"\xff\xfe1\x00\n\x00":          "400 .*line 1: .*UTF-16",
+		"\r\n":                         "400 .*no records",
+		strings.Repeat("1\n", 100_003): "413 .*records and headers",
 	} {
 		require.Regexp(t, "^"+want, r.curl(postRecords, body, asJSONL), "%.60q", body)
 	}
@@ -109,7 +81,6 @@ func TestEachClientHearsOfATimestampInSecondsAndTheLogHearsOnce(t *testing.T) {
 	for _, request := range [][]string{
 		{postRecords, `{"records":[` + seconds + `,{"value":"now"}]}`, asJSON},
 		{postRecords, seconds, asNDJSON},
-		{postRecords, seconds, asJSONL},
 		{"POST /commitlog.v1.LogService/Append", `{"records":[` + seconds + `]}`, asJSON},
 		{"GET /v1/logs/default/offsets?timestamp_ms=1700000000", ""},
 		{"GET /v1/logs/default/tail?timestamp_ms=1700000000&stop_at=1", ""},
@@ -121,5 +92,5 @@ func TestEachClientHearsOfATimestampInSecondsAndTheLogHearsOnce(t *testing.T) {
 	}
 	require.EqualValues(t, 1700000000, r.recordsFrom(0)[0].TimestampMs)
 	require.Len(t, logged, 1)
-	require.Empty(t, r.request(postRecords, `{"timestamp_ms":1700000000000}`, asJSONL).Header.Get(warningHeader))
+	require.Empty(t, r.request(postRecords, `{"timestamp_ms":1700000000000}`, asNDJSON).Header.Get(warningHeader))
 }

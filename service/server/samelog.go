@@ -31,6 +31,8 @@ func (x *exchange) checkSameLog(id string) error {
 func (x *exchange) findSameLog(partition uint32) error {
 	if x.err != nil {
 		return x.err
+	} else if err := x.checkPartition(auth.Read); err != nil {
+		return err
 	}
 	for asked := false; ; asked = true {
 		log, _, err := x.api.partition(x.call, auth.Read, x.log, partition)

@@ -15,6 +15,8 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -118,7 +120,7 @@ func appendJSON(dst []byte, v any) []byte {
 
 type record struct {
 	Offset      *uint64  `json:"offset"`
-	TimestampMs int64    `json:"timestamp_ms"`
+	TimestampMs *int64   `json:"timestamp_ms"`
 	Key         *text    `json:"key,omitempty"`
 	KeyBase64   []byte   `json:"key_base64,omitempty"`
 	Value       *text    `json:"value,omitempty"`
@@ -144,7 +146,7 @@ func (t *text) UnmarshalJSON(data []byte) error {
 }
 
 func fromRecord(r *pb.Record) record {
-	out := record{Offset: new(r.GetOffset()), TimestampMs: r.GetTimestampMs()}
+	out := record{Offset: new(r.GetOffset()), TimestampMs: new(r.GetTimestampMs())}
 	out.Key, out.KeyBase64 = split(r.GetKey())
 	out.Value, out.ValueBase64 = split(r.GetValue())
 	for _, h := range r.GetHeaders() {
@@ -163,8 +165,8 @@ func split(data []byte) (_ *text, binary []byte) {
 }
 
 // ParseRecord decodes one record, as Marshal writes it. It refuses unknown fields. A record without
-// a value is a tombstone. The offset only marks a record that was read from a log, whose timestamp
-// needs no check.
+// a value is a tombstone. The offset is not stored. It only marks a record that was read from a log. Such a
+// record has a timestamp, which needs no check.
 func ParseRecord(data []byte) (*pb.Record, error) {
 	var in *record
 	if err := parse(data, &in); err != nil {
@@ -194,10 +196,15 @@ func (in *record) toRecord() (*pb.Record, error) {
 	if in == nil {
 		return nil, errors.New("got null, want an object")
 	}
-	if err := CheckTimestamp(in.TimestampMs); err != nil && in.Offset == nil {
+	r := new(pb.Record)
+	if in.TimestampMs != nil {
+		r.TimestampMs = *in.TimestampMs
+	} else if in.Offset != nil {
+		return nil, errors.New(`the field "offset" would be lost: leave it out, or put your own fields into "value"`)
+	}
+	if err := CheckTimestamp(r.TimestampMs); err != nil && in.Offset == nil {
 		return nil, err
 	}
-	r := &pb.Record{TimestampMs: in.TimestampMs}
 	var err error
 	if r.Key, err = join("key", in.Key, in.KeyBase64); err != nil {
 		return nil, err
@@ -269,7 +276,7 @@ func join(name string, t *text, binary []byte) ([]byte, error) {
 }
 
 // parse is a json.Unmarshal that loses nothing without a word. It refuses unknown and repeated
-// fields, invalid UTF-8, and halves of surrogate pairs.
+// fields, names in another letter case, invalid UTF-8, and halves of surrogate pairs.
 func parse(data []byte, v any) error {
 	data, err := UTF8(data)
 	if err != nil {
@@ -295,5 +302,27 @@ func parse(data []byte, v any) error {
 	if _, err := decoder.Token(); err != io.EOF {
 		return errors.New("more text follows the JSON object")
 	}
-	return protojson.Unmarshal(data, new(structpb.Value)) // its parser has the other two checks
+	tree := new(structpb.Value)
+	if err := protojson.Unmarshal(data, tree); err != nil { // its parser finds repeated fields and surrogates
+		return err
+	}
+	return checkCase(tree)
+}
+
+// checkCase refuses a name such as "Key", which encoding/json takes for "key". It does not look into keys and values.
+func checkCase(v *structpb.Value) error {
+	for name, field := range v.GetStructValue().GetFields() {
+		if strings.ContainsFunc(name, func(c rune) bool { return c > unicode.MaxASCII || unicode.IsUpper(c) }) {
+			return fmt.Errorf("unknown field %q: the names are in lower case", name)
+		}
+		if name != "records" && name != "headers" {
+			continue
+		}
+		for _, item := range field.GetListValue().GetValues() {
+			if err := checkCase(item); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

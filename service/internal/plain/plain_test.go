@@ -29,6 +29,10 @@ func TestParseRecordRefuses(t *testing.T) {
 		`null`:                                 "got null",
 		`[]`:                                   "want an object",
 		`{"valeu":"a"}`:                        `unknown field "valeu"`,
+		`{"Key":"a"}`:                          `unknown field "Key"`,
+		`{"value":"a","VALUE":"b"}`:            `unknown field "VALUE"`,
+		`{"headers":[{"\u212aey":"a"}]}`:       "lower case",
+		`{"offset":120,"value":3}`:             `"offset" would be lost`,
 		`{"headers":{}}`:                       `field "headers" cannot be a JSON object`,
 		`{"timestamp_ms":1790000000000000}`:    "looks like microseconds",
 		`{"timestamp_ms":1790000000000000000}`: "looks like nanoseconds",
@@ -49,6 +53,7 @@ func TestParseRecordRefuses(t *testing.T) {
 func TestParseRecordAccepts(t *testing.T) {
 	for text, want := range map[string]*pb.Record{
 		`{"key":17,"value":{"n": 1.50}}`:            {Key: []byte("17"), Value: []byte(`{"n": 1.50}`)},
+		`{"value":[{"Key":1}]}`:                     {Value: []byte(`[{"Key":1}]`)},
 		`{"value":null,"headers":[{"value":true}]}`: {Headers: []*pb.Header{{Value: []byte("true")}}},
 		"\uFEFF{\"value\":\"\\u00e4\"}\r":           {Value: []byte("ä")},
 		`{"offset":0,"timestamp_ms":1790000000}`:    {TimestampMs: 1790000000},

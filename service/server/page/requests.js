@@ -30,6 +30,7 @@ async function load(path, signal = AbortSignal.timeout(maxSilence)) {
 const explain = error => error.reason ? error.message : "The server does not answer. The page keeps trying.";
 
 function curl(path, options) {
-  if (clustered) options = (token ? "--location-trusted " : "-L ") + options;
+  const agent = location.protocol === "https:" ? "-A follow " : ""; // see redirect.go
+  if (clustered) options = (token ? "--location-trusted " : "-L ") + agent + options;
   return `curl ${token && '-H "Authorization: Bearer $TOKEN" '}${options} ${new URL("v1/logs/" + path, location.href)}`;
 }
