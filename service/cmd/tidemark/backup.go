@@ -65,6 +65,8 @@ A series keeps the records that the server has since trimmed, compacted or delet
 
 A run copies a partition again from its start if a trim or retention has dropped records that the backup lacks. It also does so after "promote --force", and if tombstones have expired since the last run. So run more often than a log's --keep-tombstones.
 
+A server that goes back to a copy of its directory reuses offsets. So after a restart, or on another member, a run looks for the last record that the backup has seen in each partition. If that record differs, or compaction has dropped it, the run copies the partition again.
+
 # Buckets
 
 ` + bucketHelp + `
@@ -142,8 +144,6 @@ func (c *backupCommand) runOnce(t *tool, w *backup.Writer) (incomplete bool, err
 	stored := fmt.Sprintf("Added %v to series %d.", size(r.Bytes), r.Series)
 	if r.Full {
 		stored = fmt.Sprintf("Began series %d with a full copy of %v.", r.Series, size(r.Bytes))
-	} else if r.Pieces == 0 {
-		stored = "Nothing is new."
 	}
 	has := "The backup has all records"
 	if r.Incomplete {
@@ -151,7 +151,12 @@ func (c *backupCommand) runOnce(t *tool, w *backup.Writer) (incomplete bool, err
 	} else if r.Warned {
 		has = "The server may have lost records: see the warnings. Of the other partitions, the backup has all records"
 	}
-	t.put(r, "%s %s that were acknowledged before %s.", stored, has, formatTime(r.AsOf.UnixMilli()))
+	asOf := formatTime(r.AsOf.UnixMilli())
+	if r.Pieces == 0 {
+		t.put(r, "Nothing is new since the run of %s. %s.", asOf, has)
+	} else {
+		t.put(r, "%s %s that were acknowledged before %s.", stored, has, asOf)
+	}
 	t.out.Flush() // the backup also goes on if nobody reads this
 	return r.Incomplete, nil
 }
@@ -159,7 +164,7 @@ func (c *backupCommand) runOnce(t *tool, w *backup.Writer) (incomplete bool, err
 type restoreCommand struct {
 	Src         string  `arg:"" store:"" predictor:"dir" help:"The backup: a directory, or s3://BUCKET/PREFIX."`
 	Data        string  `required:"" placeholder:"DIR" predictor:"dir" help:"The new data directory. It must be empty, or missing."`
-	At          *moment `placeholder:"TIME" help:"Leave out the records that were appended later. The default is the end of the last run."`
+	At          *moment `placeholder:"TIME" help:"Leave out the records that were appended later. The time that backup has printed restores that run. The default is the last run."`
 	NoRetention bool    `help:"Turn off retention by age in all logs, so that the server keeps the old records."`
 	NoSizeLimit bool    `help:"Turn off retention by size in all logs."`
 	keysFlag
@@ -168,9 +173,9 @@ type restoreCommand struct {
 func (*restoreCommand) Help() string {
 	return `Records and groups keep their offsets. The server and its logs get new ids, so readers can tell them from the lost ones. An encrypted backup needs --keys. With --keys, the new directory is encrypted with the last key.
 
-It takes the newest series, or the one for the time of --at, and checks all of it. It prints the time that it has reached. That may be earlier than the last run, because a run that finds nothing new stores nothing. If a log was deleted and created again between the two runs around --at, it takes the older log.
+It takes the newest series, or the one for the time of --at, and checks all of it. It prints the time that it has reached. A run that finds nothing new stores nothing, and has the time of the run before it. If a log was deleted and created again between the two runs around --at, it takes the older log.
 
-Groups and transactions are those of the last run before --at. The command aborts later transactions, since a pipeline would repeat them. If one was committed before --at, it names the partitions, and the exit code is 3.
+The time that backup has printed restores all that this run has copied, also the records that arrived during it. For any other time, groups and transactions are those of the last run that has ended before --at. The command aborts later transactions, since a pipeline would repeat them. If one was committed before --at, it names the partitions, and the exit code is 3.
 
 After an error the directory is empty, and after a crash the server refuses it. If the backup lacks records of a partition, the command restores the rest, and the exit code is 3. If root restores into the directory of another user, that user gets the files.
 
@@ -221,6 +226,10 @@ func (c *restoreCommand) describe(t *tool, r engine.Restored) string {
 	if c.At != nil && c.At.time.UnixMilli() > r.AsOf.UnixMilli() {
 		text += fmt.Sprintf("That is %v before the time of --at. Up to then, the backup has no later point of this server.\n",
 			c.At.time.Sub(r.AsOf).Round(time.Millisecond))
+	}
+	if !r.Until.IsZero() {
+		text += fmt.Sprintf("A run began at that time, and has also copied later records, up to %s. To leave them out, use --at %s.\n",
+			formatTime(r.Until.UnixMilli()), formatTime(r.AsOf.UnixMilli()-1))
 	}
 	if r.Aborted > 0 {
 		text += fmt.Sprintf("It has aborted %s that had no outcome in the backup's run of %s.\n",

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -190,6 +191,28 @@ func TestReadersCanTellARestoredLogFromTheLostOne(t *testing.T) {
 	status, body := get(t, url+"/v1/logs/default/records?log_id="+page.LogID)
 	require.Equal(t, http.StatusNotFound, status, body)
 	tidemark("backup", "b", "-s", url).fails(t, exitConflict, "--full")
+}
+
+func TestEachPrintedTimeRestoresItsRun(t *testing.T) {
+	t.Chdir(t.TempDir())
+	connect(t)
+	printed, appended := map[string]string{}, ""
+	for _, flag := range []string{"--json=false", "--json"} {
+		for _, isIdle := range []bool{false, true} {
+			if !isIdle {
+				tidemark("append", "record").ok(t)
+				appended += "record\n"
+			}
+			printed[regexp.MustCompile(`\d{4}-\S+?Z`).FindString(tidemark("backup", "b", flag).ok(t))] = appended
+		}
+	}
+	tidemark("logs", "delete", "default").ok(t)
+	tidemark("backup", "b").ok(t)
+	for at, want := range printed {
+		dir := t.TempDir()
+		tidemark("restore", "b", "--data", dir, "--at", at).ok(t)
+		require.Equal(t, want, tidemark("dump", dir, "--values").ok(t))
+	}
 }
 
 func TestAServerWithAllItsPartitionsIsBackedUp(t *testing.T) {

@@ -56,10 +56,20 @@ func (h *history) backUpAtOnce(run *backupRun, isFull bool) (stored bool) {
 		args = append(args, "--full")
 	}
 	said := h.call(args...).ok(h.t)
-	require.Contains(h.t, said, "The backup has all records that were acknowledged before "+formatTime(run.began.UnixMilli()))
+	stored = !strings.HasPrefix(said, "Nothing is new")
+	require.Contains(h.t, said, "The backup has all records")
+	require.Contains(h.t, said, formatTime(h.backups.asOf(run, stored).UnixMilli()))
 	run.ended = time.Now()
 	run.copied = run.catalog
-	return !strings.HasPrefix(said, "Nothing is new.")
+	return stored
+}
+
+// asOf returns the time that a run must report.
+func (b backupModel) asOf(run *backupRun, stored bool) time.Time {
+	if stored {
+		return run.began
+	}
+	return b.runs[len(b.runs)-1].began
 }
 
 // backUpSlowly lets the clients go on between the pieces of a run. It uses the command's writer, since the command has no place for that.
@@ -87,7 +97,7 @@ func (h *history) backUpSlowly(run *backupRun, isFull bool) (stored bool) {
 	w := backup.Writer{Store: store, Read: read, Full: isFull, Warn: func(text string) { h.t.Error(text) }}
 	result, err := w.Run(h.t.Context())
 	require.NoError(h.t, err)
-	require.WithinDuration(h.t, run.began, result.AsOf, 0)
+	require.WithinDuration(h.t, h.backups.asOf(run, last != nil), result.AsOf, 0)
 	if last == nil {
 		return false
 	}

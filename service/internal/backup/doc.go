@@ -21,6 +21,6 @@
 //
 // # Costs
 //
-// A cursor has up to about 35 bytes for each partition of the server. If a group has committed since the
-// last run, a run also stores all settings and groups again. Pieces are read and stored one at a time.
+// A cursor has up to about 55 bytes for each partition of the server. If a group has committed since the
+// last run, or the server has restarted, a run also stores all settings and groups again. Pieces are read and stored one at a time.
 package backup

@@ -19,10 +19,11 @@ type Point struct {
 	series *series
 	older  []*series
 	newer  []*series
-	at     time.Time
+	at     time.Time // zero: no record after the point is wanted
 }
 
 // Find returns the newest point that is not after the time at. If at is zero, it returns the newest one.
+// If at is the [Result].AsOf of a run, it returns the point of that run, although that has ended later.
 func Find(ctx context.Context, store archive.Store, at time.Time) (*Point, error) {
 	all, err := list(ctx, archive.Patient(store), "")
 	if err != nil {
@@ -32,7 +33,15 @@ func Find(ctx context.Context, store archive.Store, at time.Time) (*Point, error
 	}
 	var unsure error // a damaged piece may hide a better point
 	for i, s := range slices.Backward(all) {
-		c, damage, err := s.search(ctx, at)
+		if c, err := s.runOf(ctx, at); err != nil {
+			return nil, err
+		} else if c != nil {
+			return &Point{Cursor: c, series: s, older: all[:i]}, nil
+		}
+		c, damage, err := s.search(ctx, func(c *pb.BackupCursor) bool { return at.IsZero() || c.TimeMs <= at.UnixMilli() })
+		if at.IsZero() && damage != nil { // the caller must choose an earlier point
+			return nil, withEarlier(damage, c)
+		}
 		if err == nil && c.GetPoint() != 0 && !IsPoint(c) {
 			var p Piece
 			p, err = s.get(ctx, c.Point)
@@ -67,9 +76,22 @@ func oldest(ctx context.Context, all []*series) string {
 	return ""
 }
 
-// search returns the cursor of the last piece that is not after the time at, or nil. It counts a
+// runOf returns the point of the run that began exactly at the time at, or nil.
+func (s *series) runOf(ctx context.Context, at time.Time) (*pb.BackupCursor, error) {
+	ms := at.UnixMilli()
+	if at.IsZero() || !at.Equal(time.UnixMilli(ms)) {
+		return nil, nil
+	}
+	c, _, err := s.search(ctx, func(c *pb.BackupCursor) bool { return c.BeganMs <= ms })
+	if !IsPoint(c) || c.BeganMs != ms {
+		return nil, err
+	}
+	return c, nil
+}
+
+// search returns the cursor of the last piece that is early enough, or nil. It counts a
 // damaged piece as a later one, and returns the damage.
-func (s *series) search(ctx context.Context, at time.Time) (found *pb.BackupCursor, damage, err error) {
+func (s *series) search(ctx context.Context, isEarly func(*pb.BackupCursor) bool) (found *pb.BackupCursor, damage, err error) {
 	low, high := uint64(1), s.last
 	for probe := high; low <= high; probe = (low + high) / 2 {
 		switch p, err := s.get(ctx, probe); {
@@ -77,14 +99,11 @@ func (s *series) search(ctx context.Context, at time.Time) (found *pb.BackupCurs
 			high, damage = probe-1, err
 		case err != nil:
 			return nil, nil, err
-		case at.IsZero() || p.Cursor.TimeMs <= at.UnixMilli():
+		case isEarly(p.Cursor):
 			low, found = probe+1, p.Cursor
 		default:
 			high = probe - 1
 		}
-	}
-	if at.IsZero() && damage != nil { // the caller must choose an earlier point
-		return nil, nil, withEarlier(damage, found)
 	}
 	return found, damage, nil
 }

@@ -51,13 +51,16 @@ type Writer struct {
 
 // Result describes a run.
 type Result struct {
-	AsOf       time.Time `json:"as_of"` // the backup has all records that were acknowledged before
-	Series     uint64    `json:"series"`
-	Full       bool      `json:"full"` // the run has begun that series
-	Pieces     int       `json:"pieces"`
-	Bytes      int64     `json:"bytes"`
-	Warned     bool      `json:"warned,omitempty"` // the server has named a partition that lacks records, or may
-	Incomplete bool      `json:"incomplete"`       // some partitions lack records: see Writer.Warn
+	// AsOf is when the last run that has stored a piece began. The backup has all records that were
+	// acknowledged before, and [Find] returns that run for this time.
+	AsOf time.Time `json:"as_of"`
+
+	Series     uint64 `json:"series"`
+	Full       bool   `json:"full"` // the run has begun that series
+	Pieces     int    `json:"pieces"`
+	Bytes      int64  `json:"bytes"`
+	Warned     bool   `json:"warned,omitempty"` // the server has named a partition that lacks records, or may
+	Incomplete bool   `json:"incomplete"`       // some partitions lack records: see Writer.Warn
 }
 
 // Run returns once the store has all records that the server had acknowledged before the call.
@@ -117,7 +120,7 @@ func (w *Writer) copy(ctx context.Context, req *pb.ReadBackupRequest, r *Result)
 		}
 		warned = warned || len(piece.Problems) > 0
 		if len(piece.Cursor) == 0 {
-			r.AsOf, r.Series, r.Incomplete = time.UnixMilli(piece.AsOfMs).UTC(), w.series.id, piece.Incomplete
+			r.AsOf, r.Series, r.Incomplete = time.UnixMilli(w.last.Cursor.GetBeganMs()).UTC(), w.series.id, piece.Incomplete
 			r.Warned = warned
 			w.cluster = w.last.Cursor.GetClusterId()
 			return nil

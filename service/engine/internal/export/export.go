@@ -63,10 +63,15 @@ func Read(ctx context.Context, set *logset.Set, others Members, req *pb.ReadBack
 	if t := id.Takeover; t.GetIncarnation() != c.Incarnation || t.GetBy() != c.TakenBy { // offsets may have other records now
 		c.Incarnation, c.TakenBy, c.Positions, c.Catalog = t.GetIncarnation(), t.GetBy(), nil, 0
 	}
+	if !req.Begin && c.Catalog != 0 && backup.IsPoint(old) {
+		return p.nothing(), nil
+	}
+	isNew := noteStart(c, set.Dir)
+	if isNew { // an unfinished run begins again, and checks the partitions that it has passed
+		c.Catalog = 0
+	}
 	if req.Begin || c.Catalog == 0 {
 		p.beginRun(began)
-	} else if backup.IsPoint(old) {
-		return p.nothing(), nil
 	}
 	if err := p.copyShares(ctx); err != nil {
 		return nil, err
@@ -80,7 +85,14 @@ func Read(ctx context.Context, set *logset.Set, others Members, req *pb.ReadBack
 	return p.finish()
 }
 
-func samePosition(a, b *pb.BackupPosition) bool { return proto.Equal(a, b) }
+// samePosition ignores the server that has checked them, since the members may take turns.
+func samePosition(a, b *pb.BackupPosition) bool {
+	if a.CheckedBy != b.CheckedBy {
+		a = proto.CloneOf(a)
+		a.CheckedBy = b.CheckedBy
+	}
+	return proto.Equal(a, b)
+}
 
 // checkSource keeps an empty server from replacing a backup, and plain pieces out of an encrypted one.
 func checkSource(old, now *pb.BackupCursor) error {

@@ -24,15 +24,21 @@ type copying struct {
 // run returns nil once the position has reached its end, and errFull if it goes on in the next piece.
 // After any error, the position still matches the parts.
 func (c *copying) run(ctx context.Context) error {
+	continues, err := c.continuesCopy()
+	if err != nil {
+		return err
+	}
+	c.at.CheckedBy = c.set.Dir.StartID
 	c.part = &pb.BackupPart{LogId: c.at.LogId, Partition: c.at.Partition}
 	defer c.noteCompaction()
 	defer c.noteMerged()
 	defer func() {
 		if c.part.State != nil || len(c.part.Entries) > 0 {
 			c.data.Parts, c.room = append(c.data.Parts, c.part), c.room-proto.Size(c.part.State)
+			c.noteSeen()
 		}
 	}()
-	if c.hasForked() {
+	if !continues {
 		c.restart()
 	}
 	for {
@@ -47,7 +53,7 @@ func (c *copying) run(ctx context.Context) error {
 		var err error
 		switch {
 		case c.at.Next < *c.cursor.End:
-			err = c.copyEntries(now.Header().Time)
+			err = c.copyEntries()
 		case c.at.Overtaken:
 			err = c.raiseEnd(ctx)
 		default:
@@ -107,30 +113,11 @@ func (c *copying) lap(setting string) error {
 	return nil
 }
 
-// hasForked reports whether the partition lacks copied records, because the server has gone back to an
-// older copy of its directory. It cannot tell if compaction has dropped the record at the last copied offset.
-func (c *copying) hasForked() bool {
-	now := c.Committed()
-	if now.Next < c.at.Next || now.Start < c.at.Start {
-		return true
-	} else if c.at.Next == 0 || now.Header().Time <= c.at.TimeMs {
-		return false
-	}
-	last, err := c.Cursor(c.at.Next - 1)
-	if err != nil { // it is trimmed, or damaged
-		return false
-	}
-	for e, err := range last.Entries() {
-		return err == nil && !e.IsGap() && e.Time > c.at.TimeMs
-	}
-	return false
-}
-
 // restart begins a new copy of the partition.
 func (c *copying) restart() {
 	clean, state := c.Manifest().End, c.CommittedState()
 	at := c.at
-	at.Start, at.Next, at.Since, at.Clean, at.Overtaken, at.TimeMs = state.StartOffset, state.StartOffset, c.cursor.Number, clean, false, state.TimeMs
+	at.Start, at.Next, at.Since, at.Clean, at.Overtaken = state.StartOffset, state.StartOffset, c.cursor.Number, clean, false
 	at.Compacted, at.Purged, at.Merged = nil, 0, 0
 	c.part.First, c.part.State, c.part.Entries = &state.StartOffset, state, nil
 	if c.cursor.End == nil || *c.cursor.End > state.NextOffset {
@@ -138,8 +125,8 @@ func (c *copying) restart() {
 	}
 }
 
-// copyEntries adds entries up to the end. None of them is newer than newest.
-func (c *copying) copyEntries(newest int64) error {
+// copyEntries adds entries up to the end.
+func (c *copying) copyEntries() error {
 	if c.room <= 0 {
 		return errFull
 	}
@@ -155,7 +142,8 @@ func (c *copying) copyEntries(newest int64) error {
 		return nil
 	}
 	c.part.Entries = append(c.part.Entries, entries...)
-	at.Next, at.Overtaken, at.TimeMs = next, at.Overtaken || overtaken, max(at.TimeMs, newest)
+	at.Next = next
+	at.Overtaken = at.Overtaken || overtaken
 	if reason.Of(err) == reason.Trimmed && c.Committed().Start > at.Next { // run restarts the copy
 		return nil
 	}

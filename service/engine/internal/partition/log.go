@@ -35,6 +35,7 @@ type Log struct {
 
 	env       Env
 	committer Committer
+	recovered committed.Position // set by Recover
 
 	config atomic.Pointer[pb.LogConfig]
 	passes passHistory // the Cleaner writes it
@@ -52,8 +53,12 @@ func New(env Env, at storage.Location, config *pb.LogConfig, c Committer) *Log {
 func (p *Log) Recover(saved committed.State) error {
 	s, cost, err := p.Replay(saved)
 	p.tracker.load(s, cost)
+	p.recovered = s.Position
 	return err
 }
+
+// Recovered returns the end that the start of a single server has found. It is zero for a replica.
+func (p *Log) Recovered() committed.Position { return p.recovered }
 
 // LoadRuns opens the runs of a replica, once raft has applied its entries.
 func (p *Log) LoadRuns(owner string) error {

@@ -35,6 +35,8 @@ type Options struct {
 	// At, unless it is zero, leaves out the records that were appended later. Settings, groups and
 	// start offsets are those of the newest point that is not after At. Later transactions are aborted. If one
 	// was committed before At, Result.Short has its partitions.
+	//
+	// The time that a run of the backup has reported selects that run, with all that it has copied: see Result.Until.
 	At time.Time
 
 	// NoRetention sets retention_ms to 0 in all logs. Otherwise the server drops the records that are too old by now.

@@ -28,6 +28,9 @@ type Result struct {
 	Aborted          int       `json:"aborted,omitempty"`
 	TransactionsAsOf time.Time `json:"transactions_as_of,omitzero"`
 
+	// Until is the time of the newest record, if that is after Options.At. At has then named a run, which went on meanwhile.
+	Until time.Time `json:"until,omitzero"`
+
 	// Older is the end of an older series that may have more of an unreadable partition. It is zero if there is none.
 	Older time.Time `json:"older,omitzero"`
 }
@@ -96,6 +99,9 @@ func (r *restoring) result() Result {
 		expired, oversized := false, false
 		for n := range c.Config.Partitions {
 			t := r.targets[backup.Partition{Log: c.LogId, N: n}]
+			if newest := time.UnixMilli(t.newest).UTC(); !r.At.IsZero() && newest.After(r.At) && newest.After(result.Until) {
+				result.Until = newest
+			}
 			result.Offsets += t.next - t.at.GetStart()
 			if why := r.whyShort(t); why != "" {
 				result.Short = append(result.Short, Short{c.Log, n, t.restoredEnd, why})

@@ -44,6 +44,7 @@ type target struct {
 	lastBase      uint64   // the first offset of the last entry
 	time, maxTime int64
 	oldest        int64 // the time of the first record, or 0
+	newest        int64 // that of the last one
 
 	producers dedup.Table
 	covered   uint64 // producers has the entries below this offset
@@ -145,6 +146,7 @@ func (t *target) add(entries [][]byte, wanted func(entry.Entry) bool) error {
 			return fmt.Errorf("%w: %s has %v at offset %d, want records at %d", entry.ErrMalformed, t.Name, e.Kind, e.Base, t.next)
 		} else if e.Codec != entry.NoCodec {
 			t.oldest = cmp.Or(t.oldest, t.time)
+			t.newest = t.time
 		}
 		t.lastBase = e.Base
 		t.next, t.maxTime = e.Next(), max(t.maxTime, e.MaxTime)

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"math"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -43,6 +44,7 @@ type Dir struct {
 	Options
 	Space   *Space
 	Readers Readers
+	StartID uint32 // random, and never 0. It tells this start of the server from all others
 
 	// EmptyLog returns the log that stands for that of each fileless partition. It is in memory, and needs no Close.
 	EmptyLog func() (*wal.Log, error)
@@ -73,6 +75,7 @@ func New(o Options) *Dir {
 		d.store = d.disk
 		d.mayHaveLinks = o.Disk == nil
 	}
+	d.StartID = 1 + rand.Uint32N(math.MaxUint32)
 	d.EmptyLog = sync.OnceValues(openEmptyLog)
 	d.fileless.byID = map[uint64]*Fileless{}
 	d.creations = make(chan struct{}, d.Workers(math.MaxInt))

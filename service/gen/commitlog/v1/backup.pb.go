@@ -6,11 +6,12 @@
 package commitlogv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -231,6 +232,9 @@ type BackupCursor struct {
 	Catalog       uint64                 `protobuf:"varint,10,opt,name=catalog,proto3" json:"catalog,omitempty"`                                  // the number of the piece with the newest catalog
 	CatalogLsn    uint64                 `protobuf:"varint,11,opt,name=catalog_lsn,json=catalogLsn,proto3" json:"catalog_lsn,omitempty"`          // with its size, this tells whether it has changed
 	CatalogBytes  uint64                 `protobuf:"varint,12,opt,name=catalog_bytes,json=catalogBytes,proto3" json:"catalog_bytes,omitempty"`
+	// By the id of the member, or 0: the start of each server that has made a piece. Each start has a random id.
+	// A server that is not listed may have another catalog with that LSN.
+	Starts map[uint64]uint32 `protobuf:"bytes,20,rep,name=starts,proto3" json:"starts,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"fixed32,2,opt,name=value"`
 	// The last run. It has ended if pending is the number of the positions.
 	BeganMs       int64             `protobuf:"zigzag64,13,opt,name=began_ms,json=beganMs,proto3" json:"began_ms,omitempty"`
 	Positions     []*BackupPosition `protobuf:"bytes,14,rep,name=positions,proto3" json:"positions,omitempty"` // one for each partition of the catalog, by log id and partition
@@ -369,6 +373,13 @@ func (x *BackupCursor) GetCatalogBytes() uint64 {
 	return 0
 }
 
+func (x *BackupCursor) GetStarts() map[uint64]uint32 {
+	if x != nil {
+		return x.Starts
+	}
+	return nil
+}
+
 func (x *BackupCursor) GetBeganMs() int64 {
 	if x != nil {
 		return x.BeganMs
@@ -419,7 +430,11 @@ type BackupPosition struct {
 	Compacted *uint64 `protobuf:"varint,10,opt,name=compacted,proto3,oneof" json:"compacted,omitempty"` // it had compacted the offsets below this one
 	Purged    uint64  `protobuf:"varint,11,opt,name=purged,proto3" json:"purged,omitempty"`             // no tombstone had expired from this offset on
 	// Only in a partition with transactions: the records below this offset may have replaced older ones that the copy lacks.
-	Merged        uint64 `protobuf:"varint,12,opt,name=merged,proto3" json:"merged,omitempty"`
+	Merged uint64 `protobuf:"varint,12,opt,name=merged,proto3" json:"merged,omitempty"`
+	// These show whether the partition still has the history of the copy. Older servers leave them as they are.
+	Seen          uint64 `protobuf:"varint,13,opt,name=seen,proto3" json:"seen,omitempty"`                                // the end of the partition when the copy last grew
+	MaxTimeMs     int64  `protobuf:"zigzag64,14,opt,name=max_time_ms,json=maxTimeMs,proto3" json:"max_time_ms,omitempty"` // the highest timestamp up to there
+	CheckedBy     uint32 `protobuf:"fixed32,15,opt,name=checked_by,json=checkedBy,proto3" json:"checked_by,omitempty"`    // the start of the last server that has found that history
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -534,6 +549,27 @@ func (x *BackupPosition) GetPurged() uint64 {
 func (x *BackupPosition) GetMerged() uint64 {
 	if x != nil {
 		return x.Merged
+	}
+	return 0
+}
+
+func (x *BackupPosition) GetSeen() uint64 {
+	if x != nil {
+		return x.Seen
+	}
+	return 0
+}
+
+func (x *BackupPosition) GetMaxTimeMs() int64 {
+	if x != nil {
+		return x.MaxTimeMs
+	}
+	return 0
+}
+
+func (x *BackupPosition) GetCheckedBy() uint32 {
+	if x != nil {
+		return x.CheckedBy
 	}
 	return 0
 }
@@ -684,7 +720,7 @@ const file_commitlog_v1_backup_proto_rawDesc = "" +
 	"\bas_of_ms\x18\x04 \x01(\x12R\x06asOfMs\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x05 \x01(\bR\n" +
-	"incomplete\"\xd4\x04\n" +
+	"incomplete\"\xcf\x05\n" +
 	"\fBackupCursor\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1a\n" +
 	"\bprevious\x18\x02 \x01(\x06R\bprevious\x12\x17\n" +
@@ -702,13 +738,17 @@ const file_commitlog_v1_backup_proto_rawDesc = "" +
 	" \x01(\x04R\acatalog\x12\x1f\n" +
 	"\vcatalog_lsn\x18\v \x01(\x04R\n" +
 	"catalogLsn\x12#\n" +
-	"\rcatalog_bytes\x18\f \x01(\x04R\fcatalogBytes\x12\x19\n" +
+	"\rcatalog_bytes\x18\f \x01(\x04R\fcatalogBytes\x12>\n" +
+	"\x06starts\x18\x14 \x03(\v2&.commitlog.v1.BackupCursor.StartsEntryR\x06starts\x12\x19\n" +
 	"\bbegan_ms\x18\r \x01(\x12R\abeganMs\x12:\n" +
 	"\tpositions\x18\x0e \x03(\v2\x1c.commitlog.v1.BackupPositionR\tpositions\x12\x18\n" +
 	"\apending\x18\x0f \x01(\rR\apending\x12\x15\n" +
 	"\x03end\x18\x10 \x01(\x04H\x00R\x03end\x88\x01\x01\x12\x12\n" +
-	"\x04laps\x18\x11 \x01(\rR\x04lapsB\x06\n" +
-	"\x04_end\"\x9e\x03\n" +
+	"\x04laps\x18\x11 \x01(\rR\x04laps\x1a9\n" +
+	"\vStartsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\aR\x05value:\x028\x01B\x06\n" +
+	"\x04_end\"\xf1\x03\n" +
 	"\x0eBackupPosition\x12\x15\n" +
 	"\x06log_id\x18\x01 \x01(\x04R\x05logId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x14\n" +
@@ -722,7 +762,11 @@ const file_commitlog_v1_backup_proto_rawDesc = "" +
 	"\tcompacted\x18\n" +
 	" \x01(\x04H\x00R\tcompacted\x88\x01\x01\x12\x16\n" +
 	"\x06purged\x18\v \x01(\x04R\x06purged\x12\x16\n" +
-	"\x06merged\x18\f \x01(\x04R\x06merged\"/\n" +
+	"\x06merged\x18\f \x01(\x04R\x06merged\x12\x12\n" +
+	"\x04seen\x18\r \x01(\x04R\x04seen\x12\x1e\n" +
+	"\vmax_time_ms\x18\x0e \x01(\x12R\tmaxTimeMs\x12\x1d\n" +
+	"\n" +
+	"checked_by\x18\x0f \x01(\aR\tcheckedBy\"/\n" +
 	"\x05State\x12\t\n" +
 	"\x05WHOLE\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -759,7 +803,7 @@ func file_commitlog_v1_backup_proto_rawDescGZIP() []byte {
 }
 
 var file_commitlog_v1_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_commitlog_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_commitlog_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_commitlog_v1_backup_proto_goTypes = []any{
 	(BackupPosition_State)(0), // 0: commitlog.v1.BackupPosition.State
 	(*ReadBackupRequest)(nil), // 1: commitlog.v1.ReadBackupRequest
@@ -768,22 +812,24 @@ var file_commitlog_v1_backup_proto_goTypes = []any{
 	(*BackupPosition)(nil),    // 4: commitlog.v1.BackupPosition
 	(*BackupData)(nil),        // 5: commitlog.v1.BackupData
 	(*BackupPart)(nil),        // 6: commitlog.v1.BackupPart
-	(*MetaState)(nil),         // 7: commitlog.v1.MetaState
-	(*Checkpoint)(nil),        // 8: commitlog.v1.Checkpoint
+	nil,                       // 7: commitlog.v1.BackupCursor.StartsEntry
+	(*MetaState)(nil),         // 8: commitlog.v1.MetaState
+	(*Checkpoint)(nil),        // 9: commitlog.v1.Checkpoint
 }
 var file_commitlog_v1_backup_proto_depIdxs = []int32{
-	4, // 0: commitlog.v1.BackupCursor.positions:type_name -> commitlog.v1.BackupPosition
-	0, // 1: commitlog.v1.BackupPosition.state:type_name -> commitlog.v1.BackupPosition.State
-	7, // 2: commitlog.v1.BackupData.catalog:type_name -> commitlog.v1.MetaState
-	6, // 3: commitlog.v1.BackupData.parts:type_name -> commitlog.v1.BackupPart
-	8, // 4: commitlog.v1.BackupPart.state:type_name -> commitlog.v1.Checkpoint
-	1, // 5: commitlog.v1.BackupService.ReadBackup:input_type -> commitlog.v1.ReadBackupRequest
-	2, // 6: commitlog.v1.BackupService.ReadBackup:output_type -> commitlog.v1.BackupPiece
-	6, // [6:7] is the sub-list for method output_type
-	5, // [5:6] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	7, // 0: commitlog.v1.BackupCursor.starts:type_name -> commitlog.v1.BackupCursor.StartsEntry
+	4, // 1: commitlog.v1.BackupCursor.positions:type_name -> commitlog.v1.BackupPosition
+	0, // 2: commitlog.v1.BackupPosition.state:type_name -> commitlog.v1.BackupPosition.State
+	8, // 3: commitlog.v1.BackupData.catalog:type_name -> commitlog.v1.MetaState
+	6, // 4: commitlog.v1.BackupData.parts:type_name -> commitlog.v1.BackupPart
+	9, // 5: commitlog.v1.BackupPart.state:type_name -> commitlog.v1.Checkpoint
+	1, // 6: commitlog.v1.BackupService.ReadBackup:input_type -> commitlog.v1.ReadBackupRequest
+	2, // 7: commitlog.v1.BackupService.ReadBackup:output_type -> commitlog.v1.BackupPiece
+	7, // [7:8] is the sub-list for method output_type
+	6, // [6:7] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_backup_proto_init() }
@@ -801,7 +847,7 @@ func file_commitlog_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_backup_proto_rawDesc), len(file_commitlog_v1_backup_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
