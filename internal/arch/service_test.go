@@ -19,7 +19,7 @@ import (
 // may pair a library with a newer core.
 var serviceDiagram = []row{
 	{".", ""},
-	{"cmd/tidemark", "client cluster server engine compact auth/devcert auth internal/group internal/backup internal/hangup internal/mounts internal/outcome internal/plain internal/rollout internal/seeds internal/sockets /internal/human " + messages},
+	{"cmd/tidemark", "client cluster server engine compact auth/devcert auth internal/group internal/backup internal/hangup internal/mounts internal/outcome internal/plain internal/reach internal/rollout internal/seeds internal/sockets /internal/human " + messages},
 	{"faults", "client engine internal/check internal/servertest/daemon " + messages},
 	{"examples/grpc", messages},
 	{"examples/orders", "client " + messages},
@@ -28,7 +28,7 @@ var serviceDiagram = []row{
 	{"internal/servertest/daemon", ""},
 	{"internal/operator", "client cluster engine internal/sockets internal/sockets/memnet " + messages}, // for tests
 	{"client", "internal/gather internal/sockets gen/commitlog/v1/commitlogv1connect " + messages},
-	{"server", "internal/kafka internal/kafka/wire internal/group engine internal/backup internal/budget internal/expand auth internal/descriptors internal/plain internal/share gen/commitlog/v1/commitlogv1connect " + messages},
+	{"server", "internal/kafka internal/kafka/wire internal/group engine internal/backup internal/budget internal/expand auth internal/descriptors internal/plain internal/reach internal/share gen/commitlog/v1/commitlogv1connect " + messages},
 	{"cluster", "engine auth internal/sockets " + messages},
 	{"internal/seeds", "engine " + messages},
 
@@ -112,6 +112,7 @@ var serviceDiagram = []row{
 	{"internal/gate", ""},
 	{"internal/hangup", ""},
 	{"internal/mounts", ""},
+	{"internal/reach", ""},
 	{"internal/rollout", ""},
 	{"internal/share", ""},
 	{"internal/outline", ""},

@@ -69,6 +69,7 @@ func (g *Guard) AllowSome(p Principal, a Action) error {
 // An acl holds the rules of one file. The nil acl allows everything.
 type acl struct {
 	allow, deny []rule
+	digest      uint64
 }
 
 type rule struct {

@@ -30,7 +30,7 @@ func aclOf(rules ...string) string { return "{\"rules\":[\n" + strings.Join(rule
 func guardOf(t *testing.T, text string) *Guard {
 	rules, err := parseACL([]byte(text))
 	require.NoError(t, err)
-	g := new(Guard)
+	g := &Guard{guardFiles: new(guardFiles)}
 	g.acl.Store(rules)
 	return g
 }

@@ -44,6 +44,7 @@ func parseACL(data []byte) (*acl, error) {
 		}
 		return nil, fmt.Errorf("line %d: %w", line, err)
 	}
+	p.acl.digest = digestOf(p.acl.entries())
 	return &p.acl, nil
 }
 

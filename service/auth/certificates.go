@@ -37,8 +37,9 @@ func parseKeyPair(contents [][]byte) (*tls.Certificate, error) {
 
 // authorities are the CAs that may issue the certificates of clients, or those of members.
 type authorities struct {
-	list []*x509.Certificate
-	pool *x509.CertPool
+	list   []*x509.Certificate
+	pool   *x509.CertPool
+	digest uint64
 }
 
 func parseAuthorities(data []byte) (*authorities, error) {
@@ -47,19 +48,21 @@ func parseAuthorities(data []byte) (*authorities, error) {
 		return nil, err
 	}
 	pool := x509.NewCertPool()
+	var entries []string
 	for i, c := range list {
 		if c.Version >= 3 && !c.IsCA { // older versions cannot say whether they are a CA
 			return nil, fmt.Errorf("certificate %d, %q, is not a CA: "+
 				"want the certificate that signed the others", i+1, c.Subject)
 		}
 		pool.AddCert(c)
+		entries = append(entries, string(c.Raw))
 	}
 	// A bundle often keeps an expired CA next to its successor.
 	now := time.Now()
 	if !slices.ContainsFunc(list, func(c *x509.Certificate) bool { return validAt(c, now) }) {
 		return nil, fmt.Errorf("%w: add a valid CA, or correct the clock", checkDates(list[0], now))
 	}
-	return &authorities{list, pool}, nil
+	return &authorities{list, pool, digestOf(entries)}, nil
 }
 
 // verify checks the client certificate of a connection against the CAs and the time of now. The

@@ -67,6 +67,30 @@ func (g *Guard) UsersWithoutToken() (users []string) {
 	return slices.Compact(users)
 }
 
+// checkDeniedUsers refuses a deny rule that misses the name of a token only by its case.
+func (g *Guard) checkDeniedUsers() error {
+	l, t := g.acl.Load(), g.tokens.Load()
+	if l == nil || t == nil {
+		return nil
+	}
+	unknown := g.UsersWithoutToken()
+	for _, r := range l.deny {
+		for _, p := range r.principals {
+			text := strings.Join(p, "*")
+			if !slices.Contains(unknown, text) {
+				continue
+			}
+			folded := newPattern(strings.ToLower(text))
+			for _, user := range t.byHash {
+				if folded.match(strings.ToLower(string(user))) {
+					return fmt.Errorf("a rule denies %q, and the token has the name %q: names are case-sensitive, so correct the rule", text, user)
+				}
+			}
+		}
+	}
+	return nil
+}
+
 // String returns the names and the end of the validity, on one line.
 func (c CertificateInfo) String() string {
 	verb := "expires"

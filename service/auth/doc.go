@@ -12,7 +12,7 @@
 //	spiffe://prod/orders  the URI SAN of a client certificate: SCHEME://NAME or urn:NAME
 //	dns:orders.prod       the first DNS SAN, in lower case, if there is no URI SAN
 //	cn:orders             the common name, if there is neither and Config.CommonName is set
-//	anonymous             every caller, if the server has neither client CAs nor tokens
+//	anonymous             a caller without credentials, where the server lets one in
 //
 // A certificate with several URI SANs is refused, as SPIFFE demands. So is a certificate whose URI
 // SAN has another form, or the scheme user, dns or cn. Its other names do not help.
@@ -32,7 +32,7 @@
 // It is in a comment so that servers without SCRAM can share the file.
 //
 // An empty file is an error, because a file is empty for a moment while an editor saves it. If it stays
-// empty for five seconds, every token is refused. To revoke the last token without an error, leave a comment in the file.
+// empty or missing for five seconds, every token is refused. To revoke the last token without an error, leave a comment in the file.
 //
 // # ACL
 //

@@ -21,16 +21,18 @@ type Config struct {
 	// CommonName accepts the common name of a client certificate that has no URI or DNS SAN.
 	CommonName bool
 
-	// TokensWithoutTLS allows a TokensFile without a CertFile. Set it only if the server listens on
-	// loopback, or if something else protects the network. It has no effect with a CertFile.
-	TokensWithoutTLS bool
-
 	// Logger gets a line when a file changes. If it is nil, nothing is logged.
 	Logger *slog.Logger
 }
 
 // Guard identifies callers and checks their rights. It is safe for concurrent use.
 type Guard struct {
+	*guardFiles
+	allowAnonymous bool // see WithAnonymous
+}
+
+// guardFiles is what the Guards of all ports share.
+type guardFiles struct {
 	// Set by Load, then read-only.
 	config Config
 
@@ -42,6 +44,8 @@ type Guard struct {
 
 	reloading sync.Mutex            // held by Reload; requests never wait for it
 	err       atomic.Pointer[error] // the result of the last Reload
+
+	guardedMember atomic.Pointer[func() string] // see FollowCluster; may be nil
 }
 
 // Load reads the files of c. It returns an error if the fields of c contradict each other, or if a
@@ -50,7 +54,7 @@ func Load(c Config) (*Guard, error) {
 	if err := c.check(); err != nil {
 		return nil, fmt.Errorf("auth: %w", err)
 	}
-	g := &Guard{config: c}
+	g := &Guard{guardFiles: &guardFiles{config: c}}
 	g.certificate.init("server certificate", parseKeyPair, c.CertFile, c.KeyFile)
 	g.clientCAs.init("client CA file", oneFile(parseAuthorities), c.ClientCAFile)
 	g.tokens.init("tokens file", oneFile(parseTokens), c.TokensFile)
@@ -62,12 +66,15 @@ func Load(c Config) (*Guard, error) {
 		return nil, fmt.Errorf("auth: ACL file %s: no rule applies to %q, and every caller is "+
 			"anonymous: add a client CA file or a tokens file", c.ACLFile, Anonymous)
 	}
+	if err := g.checkDeniedUsers(); err != nil {
+		return nil, fmt.Errorf("auth: ACL file %s: %w", c.ACLFile, err)
+	}
 	return g, nil
 }
 
 // Reload puts the files in force whose content has changed. If a file is bad or missing, its last
 // good version stays in force. Reload logs that once, and logs again when the file is good.
-// If the calls of five seconds all find the tokens file empty, every token is refused.
+// If the calls of five seconds all find the tokens file empty or missing, every token is refused.
 //
 // Reload returns the same error as [Guard.Err], on every call. The caller need not log it.
 func (g *Guard) Reload() error { return g.reload(g.config.Logger) }
@@ -125,8 +132,6 @@ func (c *Config) check() error {
 		return fmt.Errorf("the key %s has no certificate: add its certificate file", c.KeyFile)
 	case c.CertFile == "" && c.ClientCAFile != "":
 		return errors.New("client certificates need TLS: " + addTLS)
-	case c.CertFile == "" && c.TokensFile != "" && !c.TokensWithoutTLS:
-		return errors.New("tokens need TLS, or the network could read them: " + addTLS)
 	case c.CommonName && c.ClientCAFile == "":
 		return errors.New("common names come from client certificates: add a client CA file")
 	}

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"crypto/tls"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -221,7 +222,7 @@ func TestDescriptionShowsTheConfigurationInForce(t *testing.T) {
 
 func TestATokensFileThatStaysEmptyRefusesEveryToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t, func(c *Config) { *c = Config{TokensFile: c.TokensFile, TokensWithoutTLS: true, Logger: c.Logger} })
+		f := newFixture(t, func(c *Config) { *c = Config{TokensFile: c.TokensFile, Logger: c.Logger} })
 		line, err := os.ReadFile(f.files.TokensFile)
 		require.NoError(t, err)
 		ann := Credentials{Token: f.token}
@@ -251,4 +252,35 @@ func TestATokensFileThatStaysEmptyRefusesEveryToken(t *testing.T) {
 		f.replace(f.files.TokensFile, string(line))
 		f.is("user:ann", ann)
 	})
+}
+
+func TestATokensFileThatStaysMissingRefusesEveryToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, withoutTLS)
+		require.NoError(t, os.Remove(f.files.TokensFile))
+		require.Error(t, f.Reload())
+		f.is("user:ann", Credentials{Token: f.token})
+		time.Sleep(emptyFor)
+		require.ErrorContains(t, f.Reload(), "every token is refused")
+		f.refuses(Credentials{Token: f.token}, "token")
+	})
+}
+
+func TestADenyRuleThatMissesAUserByItsCaseIsRefused(t *testing.T) {
+	f := newFixture(t)
+	const deny = `{"rules": [{"principals": [%q], "actions": ["*"], "logs": ["*"], "effect": "deny"}]}`
+	for principal, refused := range map[string]bool{"user:Ann": true, "user:A*": true, "user:ann": false, "user:gone": false} {
+		f.write(f.files.ACLFile, fmt.Sprintf(deny, principal))
+		_, err := Load(f.files)
+		require.Equal(t, refused, err != nil, "%s: %v", principal, err)
+	}
+}
+
+func TestAnOpenPortStillChecksTheCredentialsThatItGets(t *testing.T) {
+	f := newFixture(t, withoutTLS)
+	open := &fixture{Guard: f.WithAnonymous(), t: t}
+	open.is(Anonymous, Credentials{})
+	open.is("user:ann", Credentials{Token: f.token})
+	open.refuses(Credentials{Token: "wrong"}, "unknown or revoked")
+	f.refuses(Credentials{}, "no credentials")
 }

@@ -12,7 +12,7 @@ import (
 // Principal is the name of a caller. The package comment lists its forms.
 type Principal string
 
-// Anonymous is every caller of a server that has neither client CAs nor tokens.
+// Anonymous is every caller of a server that has neither client CAs nor tokens. See also [Guard.WithAnonymous].
 const Anonymous Principal = "anonymous"
 
 // The sources of principals, other than URIs. No URI may have one of them as its scheme.
@@ -34,7 +34,7 @@ type Credentials struct {
 // regularly for each stream: then a revoked or expired caller loses open connections too.
 func (g *Guard) Identify(c Credentials) (Principal, error) {
 	if g.config.anonymous() {
-		return Anonymous, nil
+		return g.admitUnchecked(c)
 	}
 	certified, err := g.checkConnection(c.TLS)
 	switch {
@@ -44,6 +44,8 @@ func (g *Guard) Identify(c Credentials) (Principal, error) {
 		return g.identifyToken(c.Token)
 	case certified:
 		return g.identifyCertificate(c.TLS.PeerCertificates[0])
+	case g.allowAnonymous:
+		return Anonymous, nil
 	}
 	return refuse("the request has no credentials, want %s", g.wanted())
 }

@@ -58,7 +58,7 @@ func TestZeroConfigLetsEverybodyDoEverything(t *testing.T) {
 	require.NoError(t, err)
 	require.Nil(t, g.TLSConfig())
 	require.NoError(t, g.Reload())
-	(&fixture{Guard: g, t: t}).is(Anonymous, Credentials{Token: "ignored"})
+	(&fixture{Guard: g, t: t}).is(Anonymous, Credentials{})
 	require.NoError(t, g.Allow(Anonymous, Admin, "orders"))
 	require.NoError(t, g.AllowSome(Anonymous, Read))
 	require.Error(t, g.Allow("", Read, "orders"), "Identify returns no principal with an error")
@@ -87,11 +87,11 @@ func TestTokenWorksOnlyOverTLSAndUntilRevoked(t *testing.T) {
 	f.refuses(Credentials{conn, f.token}, "unknown or revoked")
 }
 
-func TestTokensWithoutTLSCountsOnlyWithoutACertificate(t *testing.T) {
+func TestTokensWorkWithoutTLSOnlyIfTheServerHasNoCertificate(t *testing.T) {
 	f := newFixture(t, withoutTLS)
 	f.is("user:ann", Credentials{Token: f.token})
 	f.refuses(Credentials{}, "no credentials")
-	f = newFixture(t, func(c *Config) { c.TokensWithoutTLS = true })
+	f = newFixture(t)
 	f.refuses(Credentials{Token: f.token}, "no TLS")
 }
 

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
@@ -13,16 +14,17 @@ import (
 	"sync/atomic"
 )
 
-// PeerConfig names the files with which the members of a cluster identify each other. Only Logger
-// is optional.
+// PeerConfig names the files with which the members of a cluster identify each other. Only Clients
+// and Logger are optional.
 type PeerConfig struct {
 	Name     string // of this member
 	CertFile string // PEM: a certificate with Name as a DNS SAN, for both serverAuth and clientAuth
 	KeyFile  string // PEM: the key of that certificate, not encrypted
 
-	// CAFile has the CAs of the members, in PEM. Do not let them issue certificates to clients: a
-	// certificate with the name of a member can read and change all logs.
-	CAFile string
+	// CAFile has the CAs of the members, in PEM. A certificate with the name of a member can read and change
+	// all logs. So the file is refused if one of its CAs is a client CA of Clients, or has signed one.
+	CAFile  string
+	Clients *Guard
 
 	Logger *slog.Logger // gets a line when a file changes
 }
@@ -49,7 +51,7 @@ func LoadPeerTLS(c PeerConfig) (*PeerTLS, error) {
 	quiet := slog.New(slog.DiscardHandler)
 	c.Logger = cmp.Or(c.Logger, quiet)
 	p := &PeerTLS{config: c}
-	p.cas.init("peer CA file", oneFile(parseAuthorities), c.CAFile)
+	p.cas.init("peer CA file", oneFile(p.parseAuthorities), c.CAFile)
 	p.certificate.init("peer certificate", p.parseKeyPair, c.CertFile, c.KeyFile)
 	if err := p.cas.reload(quiet); err != nil {
 		return nil, err
@@ -60,6 +62,31 @@ func LoadPeerTLS(c PeerConfig) (*PeerTLS, error) {
 	p.err.Store(new(error))
 	p.noteChain()
 	return p, nil
+}
+
+func (p *PeerTLS) parseAuthorities(data []byte) (*authorities, error) {
+	cas, err := parseAuthorities(data)
+	if err != nil {
+		return nil, err
+	}
+	return cas, p.checkApart(cas)
+}
+
+// checkApart returns an error if a certificate of a client could pass for that of a member.
+func (p *PeerTLS) checkApart(members *authorities) error {
+	if p.config.Clients == nil || p.config.Clients.clientCAs.Load() == nil {
+		return nil
+	}
+	for _, client := range p.config.Clients.clientCAs.Load().list {
+		for _, member := range members.list {
+			sameKey := bytes.Equal(client.RawSubjectPublicKeyInfo, member.RawSubjectPublicKeyInfo)
+			if sameKey || bytes.Equal(client.RawIssuer, member.RawSubject) && client.CheckSignatureFrom(member) == nil {
+				return fmt.Errorf("the CA %q of the members also stands behind the clients of %s, so a client could act as a member: "+
+					"issue the peer certificates from a CA of their own", member.Subject, p.config.Clients.config.ClientCAFile)
+			}
+		}
+	}
+	return nil
 }
 
 func (p *PeerTLS) parseKeyPair(contents [][]byte) (*tls.Certificate, error) {
@@ -83,6 +110,9 @@ func (p *PeerTLS) Reload() error {
 	p.reloading.Lock()
 	defer p.reloading.Unlock()
 	err := errors.Join(p.cas.reload(p.config.Logger), p.certificate.reload(p.config.Logger))
+	if err == nil { // the client CAs may have changed instead
+		err = p.checkApart(p.cas.Load())
+	}
 	p.err.Store(&err)
 	p.noteChain()
 	return err

@@ -57,7 +57,7 @@ func (s *SCRAM) Step(message []byte) (answer []byte, done bool, err error) {
 	switch {
 	case s.guard.config.anonymous():
 		err = scramError("the server has no tokens, so it cannot prove that it knows the password: " +
-			"connect without SASL or with the mechanism PLAIN, or start the server with --tokens")
+			"connect without SASL, or start the server with --tokens")
 	case s.guard.config.TokensFile == "":
 		err = scramError("this server accepts no tokens, want only " + s.guard.wanted())
 	case s.ended:

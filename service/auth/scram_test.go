@@ -12,7 +12,7 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-func withoutTLS(c *Config) { *c = Config{TokensFile: c.TokensFile, TokensWithoutTLS: true} }
+func withoutTLS(c *Config) { *c = Config{TokensFile: c.TokensFile} }
 
 // converse runs a login with the client of package scram, which also checks the server's proof.
 func converse(t testing.TB, s *SCRAM, user, token string) (Principal, error) {

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"regexp"
 	"strings"
@@ -52,6 +53,7 @@ type tokens struct {
 	byHash   map[tokenHash]Principal
 	scram    map[string][]scramKeys // by name
 	mostKeys int                    // the length of the longest list in scram
+	digest   uint64
 }
 
 // lookup compares only hashes. So its duration does not depend on how close a guess is to a token.
@@ -63,18 +65,18 @@ func (t *tokens) lookup(token string) (Principal, bool) {
 var errEmptyTokens = errors.New(`the file is empty, want lines of "name sha256hex"; ` +
 	`to accept no token, write a comment such as "# none"`)
 
-// emptyFor is how long the tokens stay in force while their file is empty. An editor empties it for a moment.
+// emptyFor is how long the tokens stay in force while their file is empty or missing. An editor empties or moves it for a moment.
 const emptyFor = 5 * time.Second
 
-// A tokenSource revokes all tokens if its file stays empty: somebody has then removed the last line.
+// A tokenSource revokes all tokens if its file stays empty or missing: somebody has then removed the last line, or the file.
 type tokenSource struct {
 	source[tokens]
-	emptySince time.Time // under the owner's lock; zero unless the last reload has found the file empty
+	emptySince time.Time // under the owner's lock; zero unless the last reload has found the file empty or missing
 }
 
 func (s *tokenSource) reload(logger *slog.Logger) error {
 	err := s.source.reload(logger)
-	if !errors.Is(err, errEmptyTokens) {
+	if !errors.Is(err, errEmptyTokens) && !errors.Is(err, fs.ErrNotExist) {
 		s.emptySince = time.Time{}
 		return err
 	}
@@ -87,7 +89,7 @@ func (s *tokenSource) reload(logger *slog.Logger) error {
 	if s.contents != nil {
 		s.Store(new(tokens))
 		s.contents = nil
-		logger.Error("the tokens file stays empty, so every token is refused", "file", s.paths[0])
+		logger.Error("the tokens file stays empty or missing, so every token is refused", "file", s.paths[0])
 	}
 	return fmt.Errorf("%w; until then every token is refused, and a start would fail", err)
 }
@@ -125,6 +127,7 @@ func parseTokens(data []byte) (*tokens, error) {
 			t.mostKeys = max(t.mostKeys, len(t.scram[name]))
 		}
 	}
+	t.digest = digestOf(t.entries())
 	return t, nil
 }
 

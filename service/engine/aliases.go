@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"io"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
@@ -151,5 +152,9 @@ func DumpDiverged(w io.Writer, r io.Reader, codec *wal.Codec) error {
 // meta log, its keys, foreign files or damage that a member has met. It changes nothing, and ignores the lock of a running server.
 func CheckDirectory(options Options) error {
 	clustered := options.Cluster != nil
-	return inspect.CheckDirectory(options.Dir, options.Name, options.Codec, options.lostKeys(), clustered, clustered && !options.Cluster.Bootstrap)
+	err := inspect.CheckDirectory(options.Dir, options.Name, options.Codec, options.lostKeys(), clustered, clustered && !options.Cluster.Bootstrap)
+	if clustered {
+		err = errors.Join(err, inspect.CheckGuards(options.Dir, peers.Options(*options.Cluster).OwnAccess()))
+	}
+	return err
 }

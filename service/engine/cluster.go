@@ -49,6 +49,10 @@ type Cluster struct {
 	// ScrubRate is the bytes a second at which the member reads its replicas to find damage. 0 means
 	// 8 MiB, and none with Stepped. A negative value means none.
 	ScrubRate int64
+
+	// Access tells which clients this member lets in now. [Engine.Status] warns if the members differ, and
+	// [Engine.AddMember] refuses a server that lacks a guard. Open refuses a member that has lost one. It may be nil.
+	Access interface{ Access() *pb.Access }
 }
 
 // roster is what a server knows of its cluster.
@@ -77,6 +81,14 @@ func (e *Engine) Clustered() bool { return e.member != nil }
 // ClusterID returns the id of the cluster, which is the id of its first server. A single server is
 // its own cluster. The id is empty while a server waits to be added.
 func (e *Engine) ClusterID() string { return e.roster.ClusterID() }
+
+// GuardedMember returns the name of a member that demands credentials from its clients, or "".
+func (e *Engine) GuardedMember() string {
+	if e.member == nil {
+		return ""
+	}
+	return e.member.Peers.Access().Guarded()
+}
 
 // Self returns this server. A single server has the id 1, and one that waits to be added has 0.
 func (e *Engine) Self() *pb.Peer { return e.roster.Self() }

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
-	"net"
 	"net/http"
-	"net/netip"
 	"regexp"
 	"strconv"
 	"strings"
@@ -18,6 +16,7 @@ import (
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/service/internal/budget"
+	"github.com/tidemark/tidemark/service/internal/reach"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -201,8 +200,8 @@ func (c *call) admit() (err error) {
 	case s.stopping.Load():
 		return errStopping()
 	// Without these two, any web page that the operator opens could reach a server on loopback.
-	case s.config.loopbackOnly() && !isLoopback(r.Host):
-		return reason.New(reason.Denied, "without TLS the server answers only to localhost, not to %.100q; behind a proxy, use --insecure", r.Host)
+	case s.config.loopbackOnly() && r.Host != "" && !reach.IsLoopback(r.Host):
+		return reason.New(reason.Denied, "without TLS the server answers only to localhost, not to %.100q; behind a proxy, use --insecure and --tokens", r.Host)
 	case sameOrigin.Check(r) != nil:
 		return reason.New(reason.Denied, "a page from another origin may not change anything here")
 	}
@@ -234,14 +233,6 @@ func credentialsOf(r *http.Request) (auth.Credentials, error) {
 		return auth.Credentials{}, reason.New(reason.Unauthenticated, `the Authorization header is not "Bearer" and a token`)
 	}
 	return auth.Credentials{TLS: r.TLS, Token: token}, nil
-}
-
-func isLoopback(host string) bool {
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
-	ip, _ := netip.ParseAddr(strings.Trim(host, "[]"))
-	return ip.IsLoopback() || host == "" || strings.EqualFold(host, "localhost") || strings.HasSuffix(host, ".localhost")
 }
 
 // allow checks a right. From then on, the call ends if it loses that right.

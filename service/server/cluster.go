@@ -21,9 +21,6 @@ func (a api) GetStatus(ctx context.Context, _ *pb.GetStatusRequest) (*pb.Status,
 func (a api) status(ctx context.Context) *pb.Status {
 	status := a.config.Engine.Status(ctx)
 	status.Version, status.Failed = a.config.Version, errorText(a.config.Engine.Err())
-	if a.config.Notices != nil {
-		status.Notices = append(status.Notices, *a.config.Notices...)
-	}
 	warnings := []error{a.config.Engine.Full(), a.authErr()}
 	warnings = append(warnings, a.expiries()...)
 	if damage := a.metrics.damage.Load(); damage != nil {

@@ -52,6 +52,8 @@ func (s *Server) unreadyAsChecked() string {
 		return "the disk has run out of inodes: delete other files on it, or delete a log"
 	case s.config.Engine.ClusterID() == "":
 		return notAdded
+	case s.config.Guard.ClusterErr() != nil:
+		return "another member demands credentials, and this one cannot check any: restart it with --tokens or --client-ca"
 	case !s.inTouch(s.config.Engine.Coordinator()):
 		return "the server is not in touch with a leader of its cluster"
 	}

@@ -30,15 +30,12 @@ func (s *Server) serveKafka(ctx context.Context) error {
 	}
 	listener := kafkaListener{c.Kafka, &s.slots, s.hasTenants()}
 	defer listener.Close()
-	if err := c.CheckAddress(listener.Addr()); err != nil {
-		return err
-	}
 	advertised, err := c.advertised()
 	if err != nil {
 		return fmt.Errorf("server: KafkaAdvertise: %w", err)
 	}
 	return kafka.Serve(ctx, listener, kafka.Config{
-		Engine: c.Engine, Groups: s.groups, Guard: c.Guard, Logger: c.Logger, Metrics: s.metrics,
+		Engine: c.Engine, Groups: s.groups, Guard: s.kafkaGuard, Logger: c.Logger, Metrics: s.metrics,
 		Advertise: advertised, AutoCreate: c.AutoCreate, NumPartitions: max(c.NumPartitions, 1), Requests: &s.requests, Answers: &s.answers,
 		AppendRate: s.appendRate, ReadRate: s.readRate,
 		Stall: c.Limits.Stall, Idle: 2 * c.Limits.Idle, Shutdown: c.Limits.Shutdown,

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -19,6 +18,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/internal/descriptors"
 	"github.com/tidemark/tidemark/service/internal/group"
+	"github.com/tidemark/tidemark/service/internal/reach"
 	"github.com/tidemark/tidemark/service/internal/share"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -37,10 +37,6 @@ type Config struct {
 
 	// Keys reports why a changed key file is not in force, for the metrics and the status. It may be nil.
 	Keys interface{ Err() error }
-
-	// Notices go into each status. They name doubts about the configuration, and leave the health good.
-	// It may be nil. It is a pointer, so that a Config stays comparable.
-	Notices *[]string
 
 	// Kafka is a second listener, for Kafka clients. Serve closes it. If it is nil, there is none.
 	Kafka net.Listener
@@ -61,6 +57,10 @@ type Config struct {
 	Reflection bool   // serve gRPC's server reflection
 	Insecure   bool   // without TLS, serve addresses and host names beyond loopback too
 	Version    string // for GetStatus and the metrics
+
+	// These let callers without credentials use a listener. Serve refuses a listener beyond loopback
+	// without its flag, unless Guard has tokens or client CAs.
+	AllowAnonymous, KafkaAllowAnonymous bool
 
 	// IntegerEventIDs makes the id of a server-sent event a bare offset. Such an id names no log, so a
 	// tail may resume in another log of the same name. Last-Event-ID takes both forms in any case.
@@ -130,12 +130,13 @@ func (l Limits) checkEvery() time.Duration {
 // Server serves one engine.
 type Server struct {
 	// Set by New.
-	config   Config
-	mux      *http.ServeMux
-	metrics  *metrics
-	slots    slots
-	requests budget.Budget
-	answers  budget.Budget
+	config     Config
+	kafkaGuard *auth.Guard // config.Guard is that of the other listener
+	mux        *http.ServeMux
+	metrics    *metrics
+	slots      slots
+	requests   budget.Budget
+	answers    budget.Budget
 
 	refusedCalls share.Refusals
 
@@ -185,7 +186,13 @@ func New(config Config) *Server {
 	limits.Idle = cmp.Or(limits.Idle, 5*time.Minute)
 	limits.Shutdown = cmp.Or(limits.Shutdown, 10*time.Second)
 
-	s := &Server{config: config, mux: http.NewServeMux()}
+	s := &Server{config: config, kafkaGuard: config.Guard, mux: http.NewServeMux()}
+	if config.AllowAnonymous {
+		s.config.Guard = config.Guard.WithAnonymous()
+	}
+	if config.KafkaAllowAnonymous {
+		s.kafkaGuard = config.Guard.WithAnonymous()
+	}
 	s.requests = budget.Budget{Name: "requests", Limit: limits.RequestBytes, Patience: limits.Stall}
 	s.answers = budget.Budget{Name: "answers", Limit: limits.AnswerBytes, Patience: limits.Stall / 6}
 	s.appendRate, s.readRate = budget.NewRate("appends", limits.AppendRate), budget.NewRate("reads", limits.ReadRate)
@@ -220,6 +227,7 @@ func (s *Server) Ready() error {
 
 func (s *Server) attach(e *engine.Engine) {
 	s.config.Engine = e
+	s.config.Guard.FollowCluster(e.GuardedMember)
 	s.groups = group.New(e, group.Config{Logger: s.config.Logger, Session: s.config.ConsumerSession, MayRead: s.tenantMayRead})
 	if s.hasTenants() {
 		engine.ExpectTenants(e)
@@ -228,13 +236,17 @@ func (s *Server) attach(e *engine.Engine) {
 	close(s.attached)
 }
 
-// CheckAddress returns the error with which Serve refuses a listener at addr: without TLS it serves
-// only loopback, unless Insecure is set.
-func (c Config) CheckAddress(addr net.Addr) error {
-	if tcp, ok := addr.(*net.TCPAddr); ok && !tcp.IP.IsLoopback() && c.loopbackOnly() {
-		return fmt.Errorf("%v is beyond loopback, and without TLS anyone on the network could read and change all logs", addr)
+// checkPorts refuses a listener that is more open than the Config says.
+func (s *Server) checkPorts(listener net.Listener) error {
+	c := s.config
+	ports := reach.Config{
+		API: reach.Port{Listen: listener.Addr(), AllowAnonymous: c.AllowAnonymous},
+		TLS: c.Guard.TLSConfig() != nil, Insecure: c.Insecure, Credentials: c.Guard.Identifies(),
 	}
-	return nil
+	if c.Kafka != nil {
+		ports.Kafka = reach.Port{Listen: c.Kafka.Addr(), AllowAnonymous: c.KafkaAllowAnonymous}
+	}
+	return reach.Check(ports)
 }
 
 func (c Config) loopbackOnly() bool {
@@ -248,6 +260,11 @@ func (c Config) loopbackOnly() bool {
 // has taken, and ends streams with the reason Stopping. After Limits.Shutdown it closes the
 // connections that are left. Serve then returns nil.
 func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
+	defer s.release()
+	if err := s.checkPorts(listener); err != nil {
+		listener.Close()
+		return err
+	}
 	both, ctx := errgroup.WithContext(ctx)
 	both.Go(func() error { return s.serveWeb(ctx, webListener{listener, &s.slots}) })
 	both.Go(func() error {
@@ -256,16 +273,19 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 			return s.serveKafka(ctx)
 		case <-ctx.Done():
 		}
-		if s.config.Kafka != nil {
-			s.config.Kafka.Close()
-		}
 		return nil
 	})
-	err := both.Wait()
+	return both.Wait()
+}
+
+// release closes what Serve has not closed by itself.
+func (s *Server) release() {
+	if s.config.Kafka != nil {
+		s.config.Kafka.Close()
+	}
 	if s.hasEngine() {
 		s.groups.Close()
 	}
-	return err
 }
 
 // Resign prepares a planned stop. The server stops being ready, and a member hands its leadership
@@ -279,9 +299,6 @@ func (s *Server) Resign(ctx context.Context) {
 
 func (s *Server) serveWeb(ctx context.Context, listener net.Listener) error {
 	defer listener.Close()
-	if err := s.config.CheckAddress(listener.Addr()); err != nil {
-		return err
-	}
 	web := s.newHTTPServer()
 	served := make(chan error, 1)
 	go func() {

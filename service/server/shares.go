@@ -4,17 +4,13 @@ import (
 	"container/list"
 	"slices"
 
-	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/internal/share"
 )
 
 // hasTenants reports whether the server tells its callers apart.
-func (s *Server) hasTenants() bool {
-	principal, _ := s.config.Guard.Identify(auth.Credentials{})
-	return principal != auth.Anonymous
-}
+func (s *Server) hasTenants() bool { return s.config.Guard.Identifies() }
 
 func (c *call) tenant() engine.Tenant {
 	return engine.TenantOf(c.server.config.Engine, c.principal.Tenant())

@@ -329,9 +329,20 @@ func TestHealthAndReflection(t *testing.T) {
 	}
 }
 
-func TestServeRefusesPlaintextBeyondLoopback(t *testing.T) {
-	everywhere := &net.TCPAddr{IP: net.IPv4zero, Port: 8080}
-	require.ErrorContains(t, server.Config{}.CheckAddress(everywhere), "without TLS")
-	require.NoError(t, server.Config{Insecure: true}.CheckAddress(everywhere))
-	require.NoError(t, server.Config{}.CheckAddress(&net.TCPAddr{IP: net.IPv6loopback}))
+// everywhere is a listener on loopback that claims to be on all interfaces.
+type everywhere struct{ net.Listener }
+
+func (everywhere) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4zero, Port: 8080} }
+
+func TestServeRefusesAnOpenListenerBeyondLoopback(t *testing.T) {
+	serve := func(config server.Config) error {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		return server.New(config).Serve(ended, everywhere{listener})
+	}
+	require.ErrorContains(t, serve(server.Config{AllowAnonymous: true}), "without TLS")
+	require.ErrorContains(t, serve(server.Config{Insecure: true}), "does not know its callers")
+	require.NoError(t, serve(server.Config{Insecure: true, AllowAnonymous: true}))
 }

@@ -31,12 +31,13 @@ type summary struct {
 	Memory     int64            `json:"memory_limit,omitempty"`
 	AutoCreate bool             `json:"auto_create"`
 	Access     auth.Description `json:"access"`
-	Warnings   []string         `json:"warnings,omitempty"`
 }
 
 func (s *settings) summary() summary {
 	peer := cmp.Or(s.engine.Cluster, new(engine.Cluster)).PeerAddress
-	return summary{s.url(), s.address.String(), s.broker(), peer, s.engine.Dir, s.keys, s.engine.Memory, s.server.AutoCreate, s.server.Guard.Describe(), *s.server.Notices}
+	access := s.server.Guard.Describe()
+	access.Anonymous = access.Anonymous || s.server.AllowAnonymous || s.server.KafkaAllowAnonymous
+	return summary{s.url(), s.address.String(), s.broker(), peer, s.engine.Dir, s.keys, s.engine.Memory, s.server.AutoCreate, access}
 }
 
 func (s *settings) url() string { return s.scheme() + s.reach(s.address) }
@@ -126,32 +127,7 @@ func (s *settings) promises() string {
 	if s.kafka != nil && s.server.KafkaAdvertise != "" && s.peers == nil {
 		rows = append(rows, "  Kafka\tafter their first request, clients connect to "+s.server.KafkaAdvertise)
 	}
-
-	access := s.server.Guard.Describe()
-	var proofs []string
-	if len(access.ClientCAs) > 0 {
-		proofs = append(proofs, "a certificate from "+s.auth.ClientCAFile)
-	}
-	if s.auth.TokensFile != "" {
-		proofs = append(proofs, "a token from "+s.auth.TokensFile)
-	}
-	who, what, tls := "ANYONE who reaches the port", "may read, change and delete all logs", "off"
-	if len(proofs) > 0 {
-		who = "callers with " + strings.Join(proofs, " or ")
-	} else if s.address.IP.IsLoopback() && (s.kafka == nil || s.kafka.IP.IsLoopback()) {
-		who = "anyone on this machine"
-	}
-	if s.auth.ACLFile != "" {
-		what = fmt.Sprintf("may do what %s allows (%s)", s.auth.ACLFile, count(uint64(access.Rules), "rule"))
-	}
-	if access.Certificate != nil {
-		tls = access.Certificate.String()
-	}
-	rows = append(rows, "  Access\t"+who+" "+what, "  TLS\t"+tls)
-	for _, warning := range *s.server.Notices {
-		rows = append(rows, "  WARNING\t"+warning)
-	}
-	return columns(rows...)
+	return columns(append(rows, s.accessRows()...)...)
 }
 
 func (s *settings) retention() string {

@@ -166,7 +166,7 @@ func TestBadFlagsOfAMemberAreRefused(t *testing.T) {
 func TestListenersOnAllInterfacesAdvertiseTheHostOfThePeerAddress(t *testing.T) {
 	t.Chdir(t.TempDir())
 	check := func(flags string) string {
-		return tidemark(strings.Fields("config check --name=a --insecure --peer-listen=:1 --peer-advertise=a.example:4 --listen=:2 " + flags)...).ok(t)
+		return tidemark(strings.Fields("config check --name=a --insecure --allow-anonymous --kafka-allow-anonymous --peer-allow-anonymous --peer-listen=:1 --peer-advertise=a.example:4 --listen=:2 " + flags)...).ok(t)
 	}
 	require.Contains(t, check("--kafka-listen=:3"), "send clients to http://a.example:2, and Kafka clients to a.example:3\n")
 	require.Contains(t, check(""), "send clients to http://a.example:2\n")

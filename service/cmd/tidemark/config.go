@@ -18,11 +18,13 @@ import (
 
 // This file reads the file of --config.
 
-// BeforeResolve makes the file of --config a source of flags. Kong calls it.
+// BeforeResolve makes the file of --config a source of flags, and notes the mistakes in all sources. Kong calls it.
 func (f *serveFlags) BeforeResolve(line *kong.Context) error {
 	flags := line.Selected().Flags
 	path := line.FlagValue(flags[slices.IndexFunc(flags, func(f *kong.Flag) bool { return f.Name == "config" })]).(string)
+	f.mistakes = slices.Concat(unknownVariableErrors(), repeatedFlags(line))
 	if path == "" {
+		f.mistakes = append(f.mistakes, emptySettings(line, "", nil)...)
 		return nil
 	}
 	data, err := human.ReadFile(path)
@@ -33,7 +35,7 @@ func (f *serveFlags) BeforeResolve(line *kong.Context) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	f.ignored = slices.Concat(repeatedKeys(path, data), emptiedKeys(path, values, line))
+	f.mistakes = slices.Concat(f.mistakes, repeatedKeys(path, data), emptySettings(line, path, values))
 	line.AddResolver(kong.ResolverFunc(func(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
 		// Kong would prefer a resolver to the environment.
 		if value, ok := values[flag.Name]; ok {
@@ -46,8 +48,8 @@ func (f *serveFlags) BeforeResolve(line *kong.Context) error {
 	return nil
 }
 
-// repeatedKeys returns a warning for each key that stands more than once. data is a valid JSON object.
-func repeatedKeys(path string, data []byte) (warnings []string) {
+// repeatedKeys returns an error for each key that stands more than once. data is a valid JSON object.
+func repeatedKeys(path string, data []byte) (errs []error) {
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.Token() // the opening brace
 	mentions := make(map[string]int)
@@ -56,32 +58,12 @@ func repeatedKeys(path string, data []byte) (warnings []string) {
 		key := token.(string)
 		mentions[key]++
 		if mentions[key] == 2 {
-			warnings = append(warnings, fmt.Sprintf("%s, line %d: the key %q is repeated, and only its last value counts: keep one",
+			errs = append(errs, fmt.Errorf("%s, line %d: the key %q is repeated: keep one",
 				path, human.LineAt(data, decoder.InputOffset()), key))
 		}
 		decoder.Decode(new(json.RawMessage))
 	}
-	return warnings
-}
-
-// emptiedKeys returns a warning for each value of the file that an empty flag or variable overrides. A shell and
-// Compose make those from a variable that is not set, and they turn off the ACL, the tokens or the encryption.
-func emptiedKeys(path string, values map[string]string, line *kong.Context) (warnings []string) {
-	for _, flag := range line.Selected().Flags {
-		if values[flag.Name] == "" || line.FlagValue(flag) != "" {
-			continue
-		}
-		var culprit string
-		if slices.ContainsFunc(line.Path, func(p *kong.Path) bool { return p.Flag == flag }) {
-			culprit = "the flag --" + flag.Name
-		} else if _, isSet := os.LookupEnv(flag.Envs[0]); isSet {
-			culprit = "the variable " + flag.Envs[0]
-		} else {
-			continue
-		}
-		warnings = append(warnings, fmt.Sprintf("%s is empty, and turns off %q of %s: remove one of the two", culprit, flag.Name, path))
-	}
-	return warnings
+	return errs
 }
 
 func flagsOfServe() []*kong.Flag { return newParser(new(commands)).Model.Children[0].Flags }

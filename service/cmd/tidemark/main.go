@@ -97,8 +97,8 @@ const inputHelp = human.Forms + `
 To append the output of "tidemark read --values", use --raw too.
 
 tidemark reads these forms in flags, arguments, environment variables and the file of
---config. It warns of a misspelt TIDEMARK_ variable. "serve" and "config check" warn of
-each such variable that no command reads.
+--config. It warns of a misspelt TIDEMARK_ variable. "serve" and "config check" refuse
+each such variable that no command reads, and an empty or repeated setting.
 
 --reserve also takes a percentage of at most 100, such as 5% or 2.5 %, but not 2,5%.
 "groups reset --to" takes a number as an offset. It takes 13 digits as a time if they

@@ -17,18 +17,20 @@ import (
 
 // clusterFlags are the flags of "serve" that make it a member of a cluster.
 type clusterFlags struct {
-	PeerListen    string `group:"Cluster" env:"TIDEMARK_PEER_LISTEN" placeholder:"ADDRESS" help:"Be a member of a cluster, and listen here for the other members. It needs --name. Beyond loopback it needs --peer-cert or --insecure."`
-	PeerAdvertise string `group:"Cluster" env:"TIDEMARK_PEER_ADVERTISE" placeholder:"HOST:PORT" help:"The address at which the other members reach this one. The default is its address in --seeds, or that of --peer-listen."`
-	Advertise     string `group:"Cluster" env:"TIDEMARK_ADVERTISE" placeholder:"URL" help:"The address to which the other members send clients. The default is that of --listen. A listener on all interfaces gets the host of the peer address."`
+	PeerListen    string `group:"Cluster" env:"TIDEMARK_PEER_LISTEN" placeholder:"ADDRESS" help:"Be a member of a cluster, and listen here for the other members. It needs --name. Beyond loopback, or beside --tokens, --client-ca or --acl, it needs --peer-cert or --peer-allow-anonymous."`
+	PeerAdvertise string `group:"Cluster" env:"TIDEMARK_PEER_ADVERTISE" mayBeEmpty:"" placeholder:"HOST:PORT" help:"The address at which the other members reach this one. The default is its address in --seeds, or that of --peer-listen."`
+	Advertise     string `group:"Cluster" env:"TIDEMARK_ADVERTISE" mayBeEmpty:"" placeholder:"URL" help:"The address to which the other members send clients. The default is that of --listen. A listener on all interfaces gets the host of the peer address."`
 	Bootstrap     bool   `group:"Cluster" env:"TIDEMARK_BOOTSTRAP" help:"Found a cluster with this server and its logs. Set it on one server, for one start. The others wait for \"tidemark members add\"."`
 	Seeds         string `group:"Cluster" env:"TIDEMARK_SEEDS" placeholder:"NAME=HOST:PORT,..." help:"Found or join a cluster without a command. Give all servers the same three or more peer addresses. An empty server then adds itself, or replaces the member of its name."`
 	Elect         string `group:"Cluster" env:"TIDEMARK_ELECT" default:"raft" enum:"raft,manual" help:"With raft, the members elect the leaders. With manual, you choose them with \"tidemark promote\". Set it on all members alike."`
 	SkipScan      bool   `group:"Cluster" env:"TIDEMARK_SKIP_SCAN" help:"Do not read the records of an older version or a single server at the first start. Members that all do so cannot compare those records."`
 	PeerCert      string `group:"Cluster" env:"TIDEMARK_PEER_CERT" placeholder:"FILE" predictor:"file" help:"Use TLS between the members. The certificate must have --name as a DNS name."`
 	PeerKey       string `group:"Cluster" env:"TIDEMARK_PEER_KEY" placeholder:"FILE" predictor:"file" help:"The key of that certificate."`
-	PeerCA        string `group:"Cluster" env:"TIDEMARK_PEER_CA" placeholder:"FILE" predictor:"file" help:"The CAs of the members' certificates. They must not issue certificates to clients."`
+	PeerCA        string `group:"Cluster" env:"TIDEMARK_PEER_CA" placeholder:"FILE" predictor:"file" help:"The CAs of the members' certificates. None of them may be in --client-ca."`
 
-	Rack              string     `group:"Cluster" env:"TIDEMARK_RACK" placeholder:"NAME" help:"The rack or zone of this member. The replicas of a partition go to different racks."`
+	PeerAllowAnonymous bool `group:"Cluster" env:"TIDEMARK_PEER_ALLOW_ANONYMOUS" help:"Do without --peer-cert. Anyone who reaches --peer-listen can then act as a member, and read and change all logs."`
+
+	Rack              string     `group:"Cluster" env:"TIDEMARK_RACK" mayBeEmpty:"" placeholder:"NAME" help:"The rack or zone of this member. The replicas of a partition go to different racks."`
 	ReplicationFactor uint32     `group:"Cluster" env:"TIDEMARK_REPLICATION_FACTOR" placeholder:"N" help:"How many members have each partition of a new log that names no number. The default, 0, is all. Set it on all members alike. It has no effect with --elect manual."`
 	ScrubRate         *rateOrOff `group:"Cluster" env:"TIDEMARK_SCRUB_RATE" placeholder:"SIZE" help:"The bytes a second at which the member reads its records to find damage; 0 or off for not at all. The default is 8MiB."`
 }
@@ -42,8 +44,9 @@ type peerSettings struct {
 
 	seeds seeds.List // nil: only a command changes the members
 
-	auth auth.PeerConfig
-	tls  *auth.PeerTLS // set by load; nil: no TLS
+	allowAnonymous bool
+	auth           auth.PeerConfig
+	tls            *auth.PeerTLS // set by load; nil: no TLS
 }
 
 var rackName = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]{0,252}$`)
@@ -69,8 +72,9 @@ func (f *serveFlags) addCluster(s *settings) (err error) {
 		return fmt.Errorf("--replication-factor is %d, want 0 to %d", f.ReplicationFactor, engine.MaxReplicas)
 	}
 	p := &peerSettings{
-		advertise: f.PeerAdvertise,
-		auth:      auth.PeerConfig{Name: f.Name, CertFile: f.PeerCert, KeyFile: f.PeerKey, CAFile: f.PeerCA, Logger: s.engine.Logger},
+		advertise:      f.PeerAdvertise,
+		allowAnonymous: f.PeerAllowAnonymous,
+		auth:           auth.PeerConfig{Name: f.Name, CertFile: f.PeerCert, KeyFile: f.PeerKey, CAFile: f.PeerCA, Logger: s.engine.Logger},
 	}
 	if p.address, err = net.ResolveTCPAddr("tcp", f.PeerListen); err != nil {
 		return fmt.Errorf("--peer-listen: %w; want an address such as 127.0.0.1:7070", err)
@@ -164,19 +168,6 @@ func advertisedURL(text, scheme string) (string, error) {
 		return "", fmt.Errorf("got %q, want a URL that clients can connect to, such as %sa.example:8080", text, scheme)
 	}
 	return full, nil
-}
-
-// loadPeerTLS reads the certificates. Without any, it refuses an address beyond loopback.
-func (s *settings) loadPeerTLS() (err error) {
-	p := s.peers
-	if p.auth.CertFile != "" {
-		p.tls, err = auth.LoadPeerTLS(p.auth)
-	} else if !p.address.IP.IsLoopback() && !s.server.Insecure {
-		err = advise(fmt.Errorf("--peer-listen %v is beyond loopback, and without TLS anyone on the network could act as a member", p.address),
-			"Set --peer-cert, --peer-key and --peer-ca; \"tidemark certs dev --members a,b,c\" makes them for a trial. "+
-				"If something else protects the network, set --insecure.")
-	}
-	return err
 }
 
 // advertise sets the addresses that a member tells the others. A listener on all interfaces gets

@@ -231,7 +231,7 @@ func awaitEnd(logs *engine.Engine, ended <-chan error, stop func()) error {
 type checkCommand struct{ serveFlags }
 
 func (*checkCommand) Help() string {
-	return `It reads the configuration, the keys, the certificates, the tokens, the ACL, and the identity and the meta log of the data directory. It opens no port and takes no lock, so it works beside a running server. It warns of a user in the ACL that no token has, of a repeated key, and of a value that an empty variable overrides.
+	return `It reads the configuration, the keys, the certificates, the tokens, the ACL, and the identity and the meta log of the data directory. It opens no port and takes no lock, so it works beside a running server. It refuses all that "serve" would refuse, and lists each cause. It warns of a user in the ACL that no token has.
 
 Encrypted data needs --keys. The command refuses a key file that lacks a key of the stored data, but it does not see backups. Trimmed records count until their segment is gone, so an idle partition may need an old key for ever.
 
@@ -240,8 +240,8 @@ The server checks its keys in the same way, but skips that if they are the same 
 
 func (c *checkCommand) Run(t *tool) error {
 	s, err := c.load(t.stderr)
-	if err == nil && !c.Memory {
-		err = explainOpen(engine.CheckDirectory(s.engine))
+	if s != nil && !c.Memory {
+		err = errors.Join(err, explainOpen(engine.CheckDirectory(s.engine)))
 	}
 	if err != nil {
 		return err
@@ -250,9 +250,5 @@ func (c *checkCommand) Run(t *tool) error {
 	if s.kafka != nil {
 		where += ", and on " + s.kafka.String() + " for Kafka clients"
 	}
-	verdict := "The configuration is good."
-	if len(c.ignored) > 0 {
-		verdict = "The configuration works, with " + count(uint64(len(c.ignored)), "warning") + "."
-	}
-	return t.put(s.summary(), "%s The server would listen on %s.\n\n%s", verdict, where, s.promises())
+	return t.put(s.summary(), "The configuration is good. The server would listen on %s.\n\n%s", where, s.promises())
 }

@@ -63,7 +63,7 @@ func TestAServerThatCannotStartMakesNoFile(t *testing.T) {
 		try("--acl=junk.pem").fails(t, exitError)
 		try("--acl=acl").fails(t, exitError, `rule 1: got no field "groups"`)
 	}
-	require.Contains(t, tidemark("config", "check", "--listen=:0", "--insecure").ok(t), "ANYONE who reaches the port")
+	require.Contains(t, tidemark("config", "check", "--listen=:0", "--insecure", "--allow-anonymous").ok(t), "ANYONE who reaches the port")
 	require.Equal(t, before, snapshot(t, "."))
 }
 
@@ -98,7 +98,7 @@ func TestANewerOrForeignDirectoryIsRefusedAndUnchanged(t *testing.T) {
 		require.Equal(t, all, snapshot(t, dir))
 		tidemark("serve", "--listen=127.0.0.1:0", "--data", dir).fails(t, c.code, c.want)
 		require.Equal(t, logs, snapshot(t, dir+"/logs"))
-		t.Setenv("TIDEMARK_NAME", "")
+		os.Unsetenv("TIDEMARK_NAME")
 	}
 }
 
@@ -106,7 +106,7 @@ func TestTokensWorkWithoutTLSWherePlainConnectionsDo(t *testing.T) {
 	t.Chdir(t.TempDir())
 	write(t, "ann", tidemark("token", "ann", "--tokens=tokens").ok(t))
 	for _, beyond := range []string{"--listen=0.0.0.0:0", "--kafka-listen=0.0.0.0:0"} {
-		tidemark("config", "check", "--memory", "--tokens=tokens", beyond).fails(t, exitError, "tokens need TLS", "--insecure")
+		tidemark("config", "check", "--memory", "--tokens=tokens", beyond).fails(t, exitError, "without TLS", "--insecure")
 		tidemark("config", "check", "--memory", "--tokens=tokens", beyond, "--insecure").ok(t)
 	}
 	banner, url, _ := serve(t, "--memory", "--tokens=tokens")

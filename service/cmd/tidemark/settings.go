@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/internal/group"
+	"github.com/tidemark/tidemark/service/internal/reach"
 	"github.com/tidemark/tidemark/service/server"
 )
 
@@ -23,8 +24,8 @@ const (
 // serveFlags are the flags of "serve" and of "config check". Each has an environment variable, and a
 // key in the file of --config.
 type serveFlags struct {
-	Config     string `env:"TIDEMARK_CONFIG" placeholder:"FILE" predictor:"file" help:"Read flags from a JSON object, such as {\"listen\": \":8443\"}. Flags and environment variables override it. An unknown key is an error."`
-	Listen     string `env:"TIDEMARK_LISTEN" default:"127.0.0.1:8080" help:"The address for gRPC and HTTP. Port 0 picks a free port. Beyond loopback it needs TLS or --insecure."`
+	Config     string `env:"TIDEMARK_CONFIG" placeholder:"FILE" predictor:"file" help:"Read flags from a JSON object, such as {\"listen\": \":8443\"}. Flags and environment variables override it. An unknown or repeated key is an error."`
+	Listen     string `env:"TIDEMARK_LISTEN" default:"127.0.0.1:8080" help:"The address for gRPC and HTTP. Port 0 picks a free port. Beyond loopback it needs TLS or --insecure, and --tokens, --client-ca or --allow-anonymous."`
 	AutoCreate *bool  `env:"TIDEMARK_AUTO_CREATE" negatable:"" help:"The first append to an unknown log creates it, and so may a Kafka client that asks for it, such as kcat -L -t. By default it is on only if both listeners are on loopback."`
 	Reflection bool   `env:"TIDEMARK_REFLECTION" help:"Serve gRPC server reflection, for tools such as grpcurl."`
 	LogLevel   string `env:"TIDEMARK_LOG_LEVEL" default:"info" enum:"debug,info,warn,error" help:"The lowest level of the lines on stderr: ${enum}. With debug, each request has a line."`
@@ -34,7 +35,7 @@ type serveFlags struct {
 	IntegerEventIDs bool `name:"integer-event-ids" env:"TIDEMARK_INTEGER_EVENT_IDS" help:"Make the id of a server-sent event a bare offset, for clients that parse it as an integer. Such an id does not name its log."`
 
 	KafkaListen    string `group:"Kafka" env:"TIDEMARK_KAFKA_LISTEN" placeholder:"ADDRESS" help:"The address for Kafka clients, or off. The default is 127.0.0.1:9092, or any free port if --listen has port 0. It is off for a member whose peers are beyond loopback."`
-	KafkaAdvertise string `group:"Kafka" env:"TIDEMARK_KAFKA_ADVERTISE" placeholder:"HOST:PORT" help:"The address that Kafka clients use after their first request. Set it if a port is forwarded. By default, each client gets the address that it has connected to."`
+	KafkaAdvertise string `group:"Kafka" env:"TIDEMARK_KAFKA_ADVERTISE" mayBeEmpty:"" placeholder:"HOST:PORT" help:"The address that Kafka clients use after their first request. Set it if a port is forwarded. By default, each client gets the address that it has connected to."`
 	NumPartitions  uint32 `group:"Kafka" env:"TIDEMARK_NUM_PARTITIONS" default:"1" placeholder:"N" help:"The number of partitions of a topic whose Kafka client names none, as with --auto-create. This is Kafka's num.partitions. The default is 1."`
 
 	ConsumerSession time.Duration `group:"Kafka" env:"TIDEMARK_CONSUMER_SESSION" default:"45s" placeholder:"TIME" help:"A consumer with group.protocol=consumer loses its partitions after that time without a heartbeat. This is Kafka's group.consumer.session.timeout.ms. Give all members the same value. The default is 45s."`
@@ -43,18 +44,11 @@ type serveFlags struct {
 	Name        string `group:"Storage" env:"TIDEMARK_NAME" help:"The name of this server, which a cluster knows it by. A directory that was used under another name is refused."`
 	Reserve     *space `group:"Storage" env:"TIDEMARK_RESERVE" placeholder:"SIZE" help:"Disk space that appends leave free, such as 10GiB or 5%; 0 for none. The default is 5 % of the disk, and at most 5GiB."`
 	Keys        string `group:"Storage" env:"TIDEMARK_KEYS" placeholder:"FILE" predictor:"file" help:"Encrypt the data and its backups with the last key in this file. See \"tidemark keys add\"."`
-	LostKeys    string `group:"Storage" env:"TIDEMARK_LOST_KEYS" placeholder:"ID,..." help:"Start although records need these keys, and the file lacks them. Reads of those records fail."`
+	LostKeys    string `group:"Storage" env:"TIDEMARK_LOST_KEYS" mayBeEmpty:"" placeholder:"ID,..." help:"Start although records need these keys, and the file lacks them. Reads of those records fail."`
 	Memory      bool   `group:"Storage" env:"TIDEMARK_MEMORY" help:"Keep the logs in memory only. They are lost when the server stops."`
 	MemoryLimit size   `group:"Storage" env:"TIDEMARK_MEMORY_LIMIT" default:"1GiB" help:"With --memory, refuse appends above this size."`
 
-	TLSCert    string `group:"Access" env:"TIDEMARK_TLS_CERT" placeholder:"FILE" predictor:"file" help:"Serve TLS with this certificate and its intermediates, in PEM."`
-	TLSKey     string `group:"Access" env:"TIDEMARK_TLS_KEY" placeholder:"FILE" predictor:"file" help:"The key of that certificate."`
-	ClientCA   string `group:"Access" env:"TIDEMARK_CLIENT_CA" placeholder:"FILE" predictor:"file" help:"Identify callers by certificates from these CAs."`
-	CommonName bool   `group:"Access" env:"TIDEMARK_COMMON_NAME" help:"Accept the common name of a client certificate that has no URI or DNS name."`
-	Tokens     string `group:"Access" env:"TIDEMARK_TOKENS" placeholder:"FILE" predictor:"file" help:"Identify callers by the bearer tokens in this file. See \"tidemark token\"."`
-	ACL        string `group:"Access" env:"TIDEMARK_ACL" placeholder:"FILE" predictor:"file" help:"Allow only the requests that the rules in this file allow."`
-	Insecure   bool   `group:"Access" env:"TIDEMARK_INSECURE" help:"Serve beyond loopback without TLS. Anyone on the network can then read and change the logs."`
-
+	accessFlags
 	clusterFlags
 
 	ExpireGroups    period        `group:"Limits" env:"TIDEMARK_EXPIRE_GROUPS" placeholder:"DURATION" help:"Delete a group with its offsets after this time without a member or a commit, such as 30d. It must be 10m or more. By default groups stay."`
@@ -68,7 +62,7 @@ type serveFlags struct {
 	StallTimeout    time.Duration `group:"Limits" env:"TIDEMARK_STALL_TIMEOUT" default:"30s" help:"End a call whose client stops within a message for this long."`
 	ShutdownTimeout time.Duration `group:"Limits" env:"TIDEMARK_SHUTDOWN_TIMEOUT" default:"10s" help:"The time that running requests get when the server stops."`
 
-	ignored []string // a warning for each value in the file of --config that is lost, perhaps by mistake
+	mistakes []error // in the flags, the variables and the file of --config; load reports them
 }
 
 var metricsDetails = map[string]server.MetricsDetail{"partition": server.PerPartition, "log": server.PerLog, "server": server.PerServer}
@@ -91,10 +85,6 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 	switch {
 	case f.Memory && f.Data != defaultData:
 		return nil, errors.New("got --memory and --data, want one of them")
-	case f.Data == "":
-		return nil, errors.New("--data is empty, want a directory")
-	case f.Listen == "":
-		return nil, errors.New("--listen is empty, want an address such as 127.0.0.1:8080")
 	case f.MemoryLimit == 0 || f.MaxCalls == 0 || f.RequestBudget == 0 || f.AnswerBudget == 0 || f.ShutdownTimeout <= 0:
 		return nil, errors.New("--memory-limit, --max-calls, --request-budget, --answer-budget and --shutdown-timeout must be above 0")
 	case f.ExpireGroups != 0 && f.ExpireGroups < period(10*time.Minute):
@@ -125,7 +115,7 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 		address: address, kafka: kafka, keys: f.Keys,
 		auth: auth.Config{
 			CertFile: f.TLSCert, KeyFile: f.TLSKey, ClientCAFile: f.ClientCA, CommonName: f.CommonName,
-			TokensFile: f.Tokens, TokensWithoutTLS: loopback || f.Insecure, ACLFile: f.ACL, Logger: logger,
+			TokensFile: f.Tokens, ACLFile: f.ACL, Logger: logger,
 		},
 		engine: engine.Options{
 			Dir: f.Data, Name: f.Name, Logger: logger, ExpireGroups: time.Duration(f.ExpireGroups), PartitionLimit: int(f.MaxPartitions), LostKeys: &lostKeys,
@@ -134,7 +124,7 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 			AutoCreate: *cmp.Or(f.AutoCreate, &loopback),
 			Reflection: f.Reflection, Insecure: f.Insecure, Version: version(), Logger: logger, KafkaAdvertise: f.KafkaAdvertise,
 			Metrics: metricsDetails[f.MetricsPer], NumPartitions: int(f.NumPartitions), IntegerEventIDs: f.IntegerEventIDs,
-			ConsumerSession: f.ConsumerSession, Notices: &f.ignored,
+			ConsumerSession: f.ConsumerSession, AllowAnonymous: f.AllowAnonymous, KafkaAllowAnonymous: f.KafkaAllowAnonymous,
 			Limits: server.Limits{
 				Connections: int(f.MaxConnections), Calls: int(f.MaxCalls),
 				RequestBytes: int64(f.RequestBudget), AnswerBytes: int64(f.AnswerBudget),
@@ -184,36 +174,22 @@ func (f *serveFlags) logger(w io.Writer) *slog.Logger {
 }
 
 // load returns the settings with their keys, certificates, tokens and ACL. It changes no file.
+// Its error lists all that it can find, so that an upgrade needs one round. If the files are good,
+// it returns the settings beside that error.
 func (f *serveFlags) load(logs io.Writer) (*settings, error) {
+	refusal := errors.Join(f.mistakes...)
 	s, err := f.settings(logs)
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(refusal, err)
 	}
-	for _, warning := range f.ignored {
-		s.server.Logger.Warn("a value of the configuration is not in force", "cause", warning)
-	}
-	if s.engine.Codec, err = loadKeys(f.Keys); err != nil {
-		return nil, err
-	}
-	if s.server.Guard, err = auth.Load(s.auth); err != nil {
-		if f.Tokens != "" && f.TLSCert == "" && !s.auth.TokensWithoutTLS {
-			err = advise(err, "Without TLS, tokens work only on loopback. If something else protects the network, set --insecure.")
-		}
-		return nil, err
-	}
-	for _, user := range s.server.Guard.UsersWithoutToken() {
-		s.server.Logger.Warn("a rule of the ACL names a user that no token has; names are case-sensitive", "principal", user, "file", f.ACL)
-	}
-	if err = s.server.CheckAddress(s.address); err == nil && s.kafka != nil {
-		err = s.server.CheckAddress(s.kafka)
-	}
-	if err != nil {
-		return nil, advise(err, "Set --tls-cert and --tls-key; \"tidemark certs dev\" makes them for a trial. "+
-			"If something else protects the network, set --insecure.")
+	refusal = errors.Join(refusal, reach.Check(s.ports()))
+	var keysErr error
+	s.engine.Codec, keysErr = loadKeys(f.Keys)
+	if err := errors.Join(keysErr, s.loadGuards()); err != nil {
+		return nil, errors.Join(refusal, err)
 	}
 	if s.peers != nil {
 		s.advertise()
-		err = s.loadPeerTLS()
 	}
-	return s, err
+	return s, refusal
 }

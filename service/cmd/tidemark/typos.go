@@ -5,8 +5,10 @@ import (
 	"os"
 	"reflect"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/alecthomas/kong"
 
@@ -35,35 +37,90 @@ func (t *tool) checkPaths(command *kong.Node) error {
 	return nil
 }
 
+// repeatedFlags returns an error for each flag with a file that stands twice. The last one would win.
+func repeatedFlags(line *kong.Context) (errs []error) {
+	mentions := make(map[*kong.Flag]int)
+	for _, step := range line.Path {
+		if flag := step.Flag; flag != nil && flag.Tag.Get("predictor") == "file" {
+			mentions[flag]++
+			if mentions[flag] == 2 {
+				errs = append(errs, fmt.Errorf("the flag --%s is repeated: keep one", flag.Name))
+			}
+		}
+	}
+	return errs
+}
+
+// emptySettings returns an error for each flag whose value in force is empty, although something sets it. A shell
+// and Compose make such a value from a variable that is not set. It would turn off the ACL, the tokens or the encryption.
+// A flag with the tag mayBeEmpty guards nothing. It is refused only if it overrides a value of the file at path.
+func emptySettings(line *kong.Context, path string, file map[string]string) (errs []error) {
+	for _, flag := range line.Selected().Flags {
+		inFile, isInFile := file[flag.Name]
+		if flag.Target.Kind() != reflect.String || flag.Tag.Has("mayBeEmpty") && inFile == "" {
+			continue
+		}
+		value, isSet := os.LookupEnv(flag.Envs[0])
+		source := "the variable " + flag.Envs[0]
+		if slices.ContainsFunc(line.Path, func(p *kong.Path) bool { return p.Flag == flag }) {
+			value, isSet, source = fmt.Sprint(line.FlagValue(flag)), true, "the flag --"+flag.Name
+		} else if !isSet {
+			value, isSet, source = inFile, isInFile, fmt.Sprintf("the key %q in %s", flag.Name, path)
+		}
+		if isSet && value == "" {
+			errs = append(errs, fmt.Errorf("%s is empty: give it a value, or remove it", source))
+		}
+	}
+	return errs
+}
+
 // otherVariable matches the variables that no flag has, and that are no mistake. Kubernetes sets some for
 // each service whose name begins with tidemark. Scripts use others to name the program.
 var otherVariable = regexp.MustCompile(`^(TIDEMARK_(TOKEN|BIN|BINARY|IMAGE|VERSION)|` + childVariable + `|TIDEMARK_(TEST|FAULTS)_\w+)=|^\w+_(SERVICE_(HOST|PORT)|PORT_\d+_|PORT=tcp://)`)
 
-// warnOfVariables names the variables that have no effect. A script may have variables of its own, and
-// read the output of a client. So only the commands with the server's flags name them all.
+// warnOfVariables names the misspelt variables of a client. A script may have variables of its own, and
+// read the output of a client. The commands with the server's flags refuse them all instead.
 func (t *tool) warnOfVariables(command *kong.Node) {
-	server := command.Path() == "serve" || command.Path() == "config check"
+	if command.Path() == "serve" || command.Path() == "config check" {
+		return
+	}
 	for _, name := range unknownVariables(os.Environ()) {
-		if server || misspelt(name) {
+		if misspelt(name) {
 			t.warn(fmt.Sprintf("the variable %s has no effect: check its spelling", name))
 		}
 	}
 }
 
-// unknownVariables returns the names with the prefix TIDEMARK_ that no command reads.
+// unknownVariableErrors refuses each unknown variable. It may be meant to guard the server, as TIDEMARK_ACL_FILE is.
+func unknownVariableErrors() (errs []error) {
+	for _, name := range unknownVariables(os.Environ()) {
+		errs = append(errs, fmt.Errorf("the variable %s has no effect: correct its spelling, or unset it", name))
+	}
+	return errs
+}
+
+// unknownVariables returns the names that no command reads, and that have the prefix TIDEMARK_ or are misspelt.
 func unknownVariables(environ []string) (names []string) {
 	for _, entry := range environ {
 		name, _, _ := strings.Cut(entry, "=")
-		if strings.HasPrefix(name, "TIDEMARK_") && !otherVariable.MatchString(entry) && !slices.Contains(variablesOf(reflect.TypeFor[commands]()), name) {
+		if runtime.GOOS == "windows" { // it ignores the case
+			name = strings.ToUpper(name)
+		}
+		if otherVariable.MatchString(entry) || slices.Contains(knownVariables(), name) {
+			continue
+		}
+		if strings.HasPrefix(name, "TIDEMARK_") || misspelt(name) {
 			names = append(names, name)
 		}
 	}
 	return names
 }
 
+var knownVariables = sync.OnceValue(func() []string { return variablesOf(reflect.TypeFor[commands]()) })
+
 // misspelt reports whether a name is close to the variable of a flag.
 func misspelt(name string) bool {
-	return slices.ContainsFunc(variablesOf(reflect.TypeFor[commands]()), func(known string) bool { return withinEdits(name, known, 2) })
+	return slices.ContainsFunc(knownVariables(), func(known string) bool { return withinEdits(strings.ToUpper(name), known, 2) })
 }
 
 // variablesOf returns the variables of the flags in a part of the grammar.

@@ -29,20 +29,16 @@ func TestADataDirectoryWithADoubtfulNameStaysInUse(t *testing.T) {
 	require.Contains(t, r.stderr, "below the working directory")
 }
 
-func TestAMisspeltVariableAndAFutureTimeGetAWarning(t *testing.T) {
-	require.Empty(t, unknownVariables([]string{"TIDEMARK_TOKEN=x", "TIDEMARK_RACK=a", "TIDEMARK_SERVER=s", "TIDEMARK_BIN=/bin/tidemark", "HOME=/",
+func TestVariablesOfOthersPassAndAFutureTimeGetsAWarning(t *testing.T) {
+	require.Empty(t, unknownVariables([]string{"TIDEMARK_TOKEN=x", "TIDEMARK_RACK=a", "TIDEMARK_SERVER=s", "TIDEMARK_BIN=/bin/tidemark", "HOME=/", "TIDEMARK=/bin/tidemark",
 		"TIDEMARK_SERVICE_HOST=10.0.0.1", "TIDEMARK_PORT=tcp://10.0.0.1:80", "TIDEMARK_PEERS_PORT_80_TCP_ADDR=10.0.0.1"}))
-	t.Setenv("TIDEMARK_REPLICATON_FACTOR", "3")
-	r := tidemark("config", "check", "--data", t.TempDir(), "--append-rate", "50MiB/s")
-	require.Equal(t, exitDone, r.code, r.stderr)
-	require.Contains(t, r.stderr, "TIDEMARK_REPLICATON_FACTOR has no effect")
 	require.Contains(t, tidemark("restore", t.TempDir(), "--data", t.TempDir(), "--at", "Tue Jan  1 00:00:00 UTC 2999").stderr, "in the future")
 }
 
-func TestOnlyTheServerWarnsOfAScriptsOwnVariable(t *testing.T) {
+func TestOnlyTheServerRefusesAScriptsOwnVariable(t *testing.T) {
 	t.Setenv("TIDEMARK_WORKSPACE", "x")
 	require.Empty(t, tidemark("version").stderr)
-	require.Contains(t, tidemark("config", "check", "--data", t.TempDir()).stderr, "TIDEMARK_WORKSPACE has no effect")
+	tidemark("config", "check", "--data", t.TempDir()).fails(t, exitError, "TIDEMARK_WORKSPACE has no effect")
 	t.Setenv("TIDEMARK_SEVRER", "x")
 	require.Contains(t, tidemark("version").stderr, "TIDEMARK_SEVRER has no effect")
 }

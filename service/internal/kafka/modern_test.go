@@ -102,7 +102,7 @@ func TestAModernMemberNeedsTheRightsToItsGroupAndItsLogs(t *testing.T) {
 		tokens[name] = token
 		lines += line + "\n"
 	}
-	config := auth.Config{TokensFile: filepath.Join(dir, "tokens"), ACLFile: filepath.Join(dir, "acl.json"), TokensWithoutTLS: true}
+	config := auth.Config{TokensFile: filepath.Join(dir, "tokens"), ACLFile: filepath.Join(dir, "acl.json")}
 	require.NoError(t, os.WriteFile(config.TokensFile, []byte(lines), 0o600))
 	require.NoError(t, os.WriteFile(config.ACLFile, []byte(`{"rules": [
 		{"principals": ["user:ann", "user:bob"], "actions": ["group"], "groups": ["g"], "effect": "allow"},

@@ -24,7 +24,7 @@ func withTokens(t *testing.T) (*rig, scram.Auth) {
 	_, bob := servertest.Token(t, "bob")
 	file := filepath.Join(t.TempDir(), "tokens")
 	require.NoError(t, os.WriteFile(file, []byte(line+"\n"+bob[:len("bob ")+64]), 0o600))
-	return simulate(t, func(o *servertest.Options) { o.Auth = auth.Config{TokensFile: file, TokensWithoutTLS: true} }),
+	return simulate(t, func(o *servertest.Options) { o.Auth = auth.Config{TokensFile: file} }),
 		scram.Auth{User: "ann", Pass: token}
 }
 

@@ -223,6 +223,15 @@ func CheckDirectory(path, name string, codec *wal.Codec, lost []segment.KeyID, c
 	return d.AdviseMember(err)
 }
 
+// CheckGuards is storage.Dir.CheckGuards for a directory that may be in use. CheckDirectory reports a bad server.json.
+func CheckGuards(path string, access *pb.Access) error {
+	d := storage.New(storage.Options{Path: path})
+	if _, err := d.ReadIdentity(); err != nil {
+		return nil
+	}
+	return d.CheckGuards(access)
+}
+
 // directory is a data directory that a server may be changing.
 type directory struct {
 	storage.Outside

@@ -61,6 +61,7 @@ func (m *Member) identify() *pb.Identify {
 		Places:    true,
 		Owners:    true,
 		Keys:      m.Peers.Keys().Own(),
+		Access:    m.Peers.Access().Own(),
 	}
 }
 

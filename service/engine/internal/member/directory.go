@@ -19,6 +19,9 @@ import (
 func prepareDirectory(dir *storage.Dir, o peers.Options) (dirLock *wal.Log, err error) {
 	id, err := dir.ReadIdentity()
 	if err == nil && id.MemberID != 0 {
+		if err := dir.CheckGuards(o.OwnAccess()); err != nil {
+			return nil, err
+		}
 		return nil, resumeMember(dir)
 	}
 

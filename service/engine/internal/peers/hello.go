@@ -40,12 +40,12 @@ func (t *Table) helloFor(to *pb.Peer) *pb.Hello {
 	unheard := !c.heardSince(t.mu.ticks - liveTicks)
 	if h := c.hello; h == nil || h.From != self || h.ToServerId != to.ServerId || h.Claims != t.claims() || h.Removed != c.gone || h.Behind != t.Behind() ||
 		h.Room != t.mu.room || h.Bond != half || h.Leads != t.mu.leads || h.Keys != t.mu.keys || h.Unheard != unheard || h.Raised != id.IsRaised() ||
-		!slices.EqualFunc(h.Moved, moved, func(a, b *pb.Peer) bool { return proto.Equal(a, b) }) {
+		h.Access != t.mu.access || !slices.EqualFunc(h.Moved, moved, func(a, b *pb.Peer) bool { return proto.Equal(a, b) }) {
 		c.hello = &pb.Hello{
 			ClusterId: id.ClusterID, From: self, ToId: to.Id, ToServerId: to.ServerId, ToName: to.Name, Version: t.options.Version,
 			Takeover: id.Takeover, Manual: t.options.Manual, Claims: t.claims(), Removed: c.gone, Moved: moved, Behind: t.Behind(),
 			FreesNames: true, ManyPartitions: true, Kafka4: true, Places: true, Owners: true, Room: t.mu.room, Bond: half, Leads: t.mu.leads, Keys: t.mu.keys,
-			Unheard: unheard, Raised: id.IsRaised(),
+			Unheard: unheard, Raised: id.IsRaised(), Access: t.mu.access,
 		}
 	}
 	return c.hello
@@ -105,6 +105,7 @@ func (t *Table) Ping(survey func() ([]raft.Standing, bool)) {
 		return
 	}
 	t.Keys().refresh()
+	t.Access().refresh()
 	if len(leaving) > 0 {
 		t.noteDepartures(leaving, survey)
 	}

@@ -52,6 +52,15 @@ type Options struct {
 	Rack                                     string
 	ReplicationFactor                        int
 	ScrubRate                                int64
+	Access                                   interface{ Access() *pb.Access }
+}
+
+// OwnAccess returns nil for a member without clients.
+func (o Options) OwnAccess() *pb.Access {
+	if o.Access == nil {
+		return nil
+	}
+	return o.Access.Access()
 }
 
 // Table is what a member knows of itself and of the others. Its methods are safe for concurrent use.
@@ -67,6 +76,7 @@ type Table struct {
 	self     atomic.Pointer[pb.Peer]
 	outlook  atomic.Pointer[outlook]   // of the last tick
 	caughtUp atomic.Pointer[time.Time] // nil until the first time
+	guarded  atomic.Pointer[string]    // see Access.Guarded; Access.refresh stores it
 
 	// mu is never held during I/O. Only deliver and the start of a search take another lock under it.
 	mu struct {
@@ -89,6 +99,9 @@ type Table struct {
 
 		keys        *pb.KeyIds // of this member; replaced, never changed
 		keyWarnings []string   // that it has logged
+
+		access         *pb.Access // of this member; replaced, never changed
+		accessWarnings []string   // that it has logged
 	}
 }
 
@@ -97,6 +110,8 @@ func New(life context.Context, dir *storage.Dir, o Options, deliver func([]raft.
 	t := &Table{options: o, dir: dir, life: life, deliver: deliver}
 	t.mu.contacts = map[uint64]*contact{}
 	t.mu.keys = t.Keys().Own()
+	t.mu.access = t.Access().Own()
+	t.guarded.Store(new(string))
 	t.Bonds.draw()
 	t.ReadSelf()
 	return t

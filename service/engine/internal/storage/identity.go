@@ -44,6 +44,7 @@ type Identity struct {
 	ServerID string `json:"server_id"`       // random
 	Name     string `json:"name,omitempty"`  // see Options.Name
 	Level    uint32 `json:"level,omitempty"` // see RaiseLevel
+	Guards   Guards `json:"guards,omitzero"` // see RememberGuards
 
 	// Only a member of a cluster has these.
 	ClusterID string       `json:"cluster_id,omitempty"`
@@ -68,7 +69,7 @@ func NeedsCluster(dir string) error {
 // Identity returns the content of server.json, as it was last read or written. Do not change it.
 func (d *Dir) Identity() *Identity { return d.identity.Load() }
 
-// SaveIdentity replaces server.json, durably. It sets the format, and never lowers the level.
+// SaveIdentity replaces server.json, durably. It sets the format, keeps the guards, and never lowers the level.
 func (d *Dir) SaveIdentity(id Identity) error {
 	d.saving.Lock()
 	defer d.saving.Unlock()
@@ -79,6 +80,7 @@ func (d *Dir) SaveIdentity(id Identity) error {
 		id.Format += withJournal
 	}
 	id.Level = max(id.Level, d.Identity().Level)
+	id.Guards = d.Identity().Guards
 	if d.journal != nil && (d.Identity().IsRaised() || id.Level > 0) {
 		id.Format += withOwners
 	}

@@ -6,11 +6,12 @@
 package commitlogv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -66,7 +67,7 @@ func (x Room_Disk) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Room_Disk.Descriptor instead.
 func (Room_Disk) EnumDescriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{3, 0}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{4, 0}
 }
 
 type TransactionCall_Action int32
@@ -121,7 +122,7 @@ func (x TransactionCall_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TransactionCall_Action.Descriptor instead.
 func (TransactionCall_Action) EnumDescriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{6, 0}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{7, 0}
 }
 
 // Hello says who sends a packet or a call, and whom it means.
@@ -152,6 +153,7 @@ type Hello struct {
 	Keys           *KeyIds `protobuf:"bytes,34,opt,name=keys,proto3" json:"keys,omitempty"`      // absent if the sender's version does not tell
 	Owners         bool    `protobuf:"varint,40,opt,name=owners,proto3" json:"owners,omitempty"` // the sender reads entries that have an owner
 	Raised         bool    `protobuf:"varint,41,opt,name=raised,proto3" json:"raised,omitempty"` // the sender's directory has the format 6, or a newer one
+	Access         *Access `protobuf:"bytes,42,opt,name=access,proto3" json:"access,omitempty"`  // absent if the sender's version does not tell
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -347,6 +349,92 @@ func (x *Hello) GetRaised() bool {
 	return false
 }
 
+func (x *Hello) GetAccess() *Access {
+	if x != nil {
+		return x.Access
+	}
+	return nil
+}
+
+// Access says which clients a server lets in, and does not reveal its files.
+type Access struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The digests of the files in force; 0: the server has no such file.
+	Tokens    uint64 `protobuf:"fixed64,1,opt,name=tokens,proto3" json:"tokens,omitempty"`
+	ClientCas uint64 `protobuf:"fixed64,2,opt,name=client_cas,json=clientCas,proto3" json:"client_cas,omitempty"`
+	Acl       uint64 `protobuf:"fixed64,3,opt,name=acl,proto3" json:"acl,omitempty"`
+	// The flags of these names.
+	AllowAnonymous      bool `protobuf:"varint,4,opt,name=allow_anonymous,json=allowAnonymous,proto3" json:"allow_anonymous,omitempty"`
+	KafkaAllowAnonymous bool `protobuf:"varint,5,opt,name=kafka_allow_anonymous,json=kafkaAllowAnonymous,proto3" json:"kafka_allow_anonymous,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
+}
+
+func (x *Access) Reset() {
+	*x = Access{}
+	mi := &file_commitlog_v1_peer_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Access) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Access) ProtoMessage() {}
+
+func (x *Access) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_peer_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Access.ProtoReflect.Descriptor instead.
+func (*Access) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Access) GetTokens() uint64 {
+	if x != nil {
+		return x.Tokens
+	}
+	return 0
+}
+
+func (x *Access) GetClientCas() uint64 {
+	if x != nil {
+		return x.ClientCas
+	}
+	return 0
+}
+
+func (x *Access) GetAcl() uint64 {
+	if x != nil {
+		return x.Acl
+	}
+	return 0
+}
+
+func (x *Access) GetAllowAnonymous() bool {
+	if x != nil {
+		return x.AllowAnonymous
+	}
+	return false
+}
+
+func (x *Access) GetKafkaAllowAnonymous() bool {
+	if x != nil {
+		return x.KafkaAllowAnonymous
+	}
+	return false
+}
+
 // KeyIds names the keys of a server, and does not reveal them.
 type KeyIds struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -357,7 +445,7 @@ type KeyIds struct {
 
 func (x *KeyIds) Reset() {
 	*x = KeyIds{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[1]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -369,7 +457,7 @@ func (x *KeyIds) String() string {
 func (*KeyIds) ProtoMessage() {}
 
 func (x *KeyIds) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[1]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -382,7 +470,7 @@ func (x *KeyIds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyIds.ProtoReflect.Descriptor instead.
 func (*KeyIds) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{1}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *KeyIds) GetIds() []uint32 {
@@ -407,7 +495,7 @@ type Leads struct {
 
 func (x *Leads) Reset() {
 	*x = Leads{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[2]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -419,7 +507,7 @@ func (x *Leads) String() string {
 func (*Leads) ProtoMessage() {}
 
 func (x *Leads) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[2]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -432,7 +520,7 @@ func (x *Leads) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leads.ProtoReflect.Descriptor instead.
 func (*Leads) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{2}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Leads) GetGroups() []uint64 {
@@ -483,7 +571,7 @@ type Room struct {
 
 func (x *Room) Reset() {
 	*x = Room{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[3]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -495,7 +583,7 @@ func (x *Room) String() string {
 func (*Room) ProtoMessage() {}
 
 func (x *Room) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[3]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -508,7 +596,7 @@ func (x *Room) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Room.ProtoReflect.Descriptor instead.
 func (*Room) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{3}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Room) GetDisk() Room_Disk {
@@ -562,7 +650,7 @@ type PeerRequest struct {
 
 func (x *PeerRequest) Reset() {
 	*x = PeerRequest{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[4]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -574,7 +662,7 @@ func (x *PeerRequest) String() string {
 func (*PeerRequest) ProtoMessage() {}
 
 func (x *PeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[4]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -587,7 +675,7 @@ func (x *PeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerRequest.ProtoReflect.Descriptor instead.
 func (*PeerRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{4}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PeerRequest) GetHello() *Hello {
@@ -766,7 +854,7 @@ type PeerResponse struct {
 
 func (x *PeerResponse) Reset() {
 	*x = PeerResponse{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -778,7 +866,7 @@ func (x *PeerResponse) String() string {
 func (*PeerResponse) ProtoMessage() {}
 
 func (x *PeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -791,7 +879,7 @@ func (x *PeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerResponse.ProtoReflect.Descriptor instead.
 func (*PeerResponse) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{5}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PeerResponse) GetError() string {
@@ -865,7 +953,7 @@ type TransactionCall struct {
 
 func (x *TransactionCall) Reset() {
 	*x = TransactionCall{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -877,7 +965,7 @@ func (x *TransactionCall) String() string {
 func (*TransactionCall) ProtoMessage() {}
 
 func (x *TransactionCall) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -890,7 +978,7 @@ func (x *TransactionCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransactionCall.ProtoReflect.Descriptor instead.
 func (*TransactionCall) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{6}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TransactionCall) GetAction() TransactionCall_Action {
@@ -946,7 +1034,7 @@ type TransactionAnswer struct {
 
 func (x *TransactionAnswer) Reset() {
 	*x = TransactionAnswer{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -958,7 +1046,7 @@ func (x *TransactionAnswer) String() string {
 func (*TransactionAnswer) ProtoMessage() {}
 
 func (x *TransactionAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -971,7 +1059,7 @@ func (x *TransactionAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransactionAnswer.ProtoReflect.Descriptor instead.
 func (*TransactionAnswer) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TransactionAnswer) GetError() *ErrorInfo {
@@ -1010,7 +1098,7 @@ type BackupShare struct {
 
 func (x *BackupShare) Reset() {
 	*x = BackupShare{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1022,7 +1110,7 @@ func (x *BackupShare) String() string {
 func (*BackupShare) ProtoMessage() {}
 
 func (x *BackupShare) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1035,7 +1123,7 @@ func (x *BackupShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupShare.ProtoReflect.Descriptor instead.
 func (*BackupShare) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *BackupShare) GetCursor() *BackupCursor {
@@ -1085,7 +1173,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1097,7 +1185,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1110,7 +1198,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Probe) GetGroups() []uint64 {
@@ -1144,7 +1232,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1156,7 +1244,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1169,7 +1257,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Claim) GetGroups() []uint64 {
@@ -1187,13 +1275,14 @@ type Identify struct {
 	Places        bool                   `protobuf:"varint,3,opt,name=places,proto3" json:"places,omitempty"`                       // see Hello
 	Keys          *KeyIds                `protobuf:"bytes,4,opt,name=keys,proto3" json:"keys,omitempty"`                            // see Hello
 	Owners        bool                   `protobuf:"varint,40,opt,name=owners,proto3" json:"owners,omitempty"`                      // see Hello
+	Access        *Access                `protobuf:"bytes,42,opt,name=access,proto3" json:"access,omitempty"`                       // see Hello
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Identify) Reset() {
 	*x = Identify{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1205,7 +1294,7 @@ func (x *Identify) String() string {
 func (*Identify) ProtoMessage() {}
 
 func (x *Identify) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1218,7 +1307,7 @@ func (x *Identify) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identify.ProtoReflect.Descriptor instead.
 func (*Identify) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Identify) GetPeer() *Peer {
@@ -1256,6 +1345,13 @@ func (x *Identify) GetOwners() bool {
 	return false
 }
 
+func (x *Identify) GetAccess() *Access {
+	if x != nil {
+		return x.Access
+	}
+	return nil
+}
+
 // Join asks a member with seeds to add the sender, which is empty.
 type Join struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1265,7 +1361,7 @@ type Join struct {
 
 func (x *Join) Reset() {
 	*x = Join{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1277,7 +1373,7 @@ func (x *Join) String() string {
 func (*Join) ProtoMessage() {}
 
 func (x *Join) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1290,7 +1386,7 @@ func (x *Join) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Join.ProtoReflect.Descriptor instead.
 func (*Join) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 // Report says how far a member is in each raft group.
@@ -1307,7 +1403,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1319,7 +1415,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1332,7 +1428,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Report) GetGroups() []*GroupReport {
@@ -1388,7 +1484,7 @@ type GroupReport struct {
 
 func (x *GroupReport) Reset() {
 	*x = GroupReport{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1400,7 +1496,7 @@ func (x *GroupReport) String() string {
 func (*GroupReport) ProtoMessage() {}
 
 func (x *GroupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1413,7 +1509,7 @@ func (x *GroupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReport.ProtoReflect.Descriptor instead.
 func (*GroupReport) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{14}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GroupReport) GetGroup() uint64 {
@@ -1491,7 +1587,7 @@ type Histories struct {
 
 func (x *Histories) Reset() {
 	*x = Histories{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1503,7 +1599,7 @@ func (x *Histories) String() string {
 func (*Histories) ProtoMessage() {}
 
 func (x *Histories) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1516,7 +1612,7 @@ func (x *Histories) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Histories.ProtoReflect.Descriptor instead.
 func (*Histories) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{15}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Histories) GetGroups() []*GroupHistory {
@@ -1552,7 +1648,7 @@ type GroupHistory struct {
 
 func (x *GroupHistory) Reset() {
 	*x = GroupHistory{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[16]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1564,7 +1660,7 @@ func (x *GroupHistory) String() string {
 func (*GroupHistory) ProtoMessage() {}
 
 func (x *GroupHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[16]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1577,7 +1673,7 @@ func (x *GroupHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHistory.ProtoReflect.Descriptor instead.
 func (*GroupHistory) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{16}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GroupHistory) GetGroup() uint64 {
@@ -1620,7 +1716,7 @@ type CopyRuns struct {
 
 func (x *CopyRuns) Reset() {
 	*x = CopyRuns{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[17]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1632,7 +1728,7 @@ func (x *CopyRuns) String() string {
 func (*CopyRuns) ProtoMessage() {}
 
 func (x *CopyRuns) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[17]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1645,7 +1741,7 @@ func (x *CopyRuns) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRuns.ProtoReflect.Descriptor instead.
 func (*CopyRuns) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{17}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CopyRuns) GetGroup() uint64 {
@@ -1681,7 +1777,7 @@ type RunRecords struct {
 
 func (x *RunRecords) Reset() {
 	*x = RunRecords{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[18]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1693,7 +1789,7 @@ func (x *RunRecords) String() string {
 func (*RunRecords) ProtoMessage() {}
 
 func (x *RunRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[18]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1706,7 +1802,7 @@ func (x *RunRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRecords.ProtoReflect.Descriptor instead.
 func (*RunRecords) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{18}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RunRecords) GetRecords() []*RunRecord {
@@ -1748,7 +1844,7 @@ type RunRecord struct {
 
 func (x *RunRecord) Reset() {
 	*x = RunRecord{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[19]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1760,7 +1856,7 @@ func (x *RunRecord) String() string {
 func (*RunRecord) ProtoMessage() {}
 
 func (x *RunRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[19]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1773,7 +1869,7 @@ func (x *RunRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRecord.ProtoReflect.Descriptor instead.
 func (*RunRecord) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{19}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RunRecord) GetFirst() uint64 {
@@ -1801,7 +1897,7 @@ var File_commitlog_v1_peer_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x19commitlog/v1/backup.proto\x1a\x16commitlog/v1/log.proto\x1a\x18commitlog/v1/state.proto\"\xcd\x05\n" +
+	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x19commitlog/v1/backup.proto\x1a\x16commitlog/v1/log.proto\x1a\x18commitlog/v1/state.proto\"\xfb\x05\n" +
 	"\x05Hello\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12&\n" +
@@ -1829,7 +1925,15 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\x05leads\x18! \x01(\v2\x13.commitlog.v1.LeadsR\x05leads\x12(\n" +
 	"\x04keys\x18\" \x01(\v2\x14.commitlog.v1.KeyIdsR\x04keys\x12\x16\n" +
 	"\x06owners\x18( \x01(\bR\x06owners\x12\x16\n" +
-	"\x06raised\x18) \x01(\bR\x06raised\"\x1a\n" +
+	"\x06raised\x18) \x01(\bR\x06raised\x12,\n" +
+	"\x06access\x18* \x01(\v2\x14.commitlog.v1.AccessR\x06access\"\xae\x01\n" +
+	"\x06Access\x12\x16\n" +
+	"\x06tokens\x18\x01 \x01(\x06R\x06tokens\x12\x1d\n" +
+	"\n" +
+	"client_cas\x18\x02 \x01(\x06R\tclientCas\x12\x10\n" +
+	"\x03acl\x18\x03 \x01(\x06R\x03acl\x12'\n" +
+	"\x0fallow_anonymous\x18\x04 \x01(\bR\x0eallowAnonymous\x122\n" +
+	"\x15kafka_allow_anonymous\x18\x05 \x01(\bR\x13kafkaAllowAnonymous\"\x1a\n" +
 	"\x06KeyIds\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\aR\x03ids\"\xee\x01\n" +
 	"\x05Leads\x12\x16\n" +
@@ -1903,14 +2007,15 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\abarrier\x18\x02 \x01(\bR\abarrier\x12\x1c\n" +
 	"\tproducers\x18\x03 \x03(\x06R\tproducers\"\x1f\n" +
 	"\x05Claim\x12\x16\n" +
-	"\x06groups\x18\x01 \x03(\x04R\x06groups\"\xab\x01\n" +
+	"\x06groups\x18\x01 \x03(\x04R\x06groups\"\xd9\x01\n" +
 	"\bIdentify\x12&\n" +
 	"\x04peer\x18\x01 \x01(\v2\x12.commitlog.v1.PeerR\x04peer\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x16\n" +
 	"\x06places\x18\x03 \x01(\bR\x06places\x12(\n" +
 	"\x04keys\x18\x04 \x01(\v2\x14.commitlog.v1.KeyIdsR\x04keys\x12\x16\n" +
-	"\x06owners\x18( \x01(\bR\x06owners\"\x06\n" +
+	"\x06owners\x18( \x01(\bR\x06owners\x12,\n" +
+	"\x06access\x18* \x01(\v2\x14.commitlog.v1.AccessR\x06access\"\x06\n" +
 	"\x04Join\"\x9a\x02\n" +
 	"\x06Report\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.commitlog.v1.GroupReportR\x06groups\x12\x16\n" +
@@ -1972,83 +2077,86 @@ func file_commitlog_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_commitlog_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_commitlog_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_commitlog_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_commitlog_v1_peer_proto_goTypes = []any{
 	(Room_Disk)(0),              // 0: commitlog.v1.Room.Disk
 	(TransactionCall_Action)(0), // 1: commitlog.v1.TransactionCall.Action
 	(*Hello)(nil),               // 2: commitlog.v1.Hello
-	(*KeyIds)(nil),              // 3: commitlog.v1.KeyIds
-	(*Leads)(nil),               // 4: commitlog.v1.Leads
-	(*Room)(nil),                // 5: commitlog.v1.Room
-	(*PeerRequest)(nil),         // 6: commitlog.v1.PeerRequest
-	(*PeerResponse)(nil),        // 7: commitlog.v1.PeerResponse
-	(*TransactionCall)(nil),     // 8: commitlog.v1.TransactionCall
-	(*TransactionAnswer)(nil),   // 9: commitlog.v1.TransactionAnswer
-	(*BackupShare)(nil),         // 10: commitlog.v1.BackupShare
-	(*Probe)(nil),               // 11: commitlog.v1.Probe
-	(*Claim)(nil),               // 12: commitlog.v1.Claim
-	(*Identify)(nil),            // 13: commitlog.v1.Identify
-	(*Join)(nil),                // 14: commitlog.v1.Join
-	(*Report)(nil),              // 15: commitlog.v1.Report
-	(*GroupReport)(nil),         // 16: commitlog.v1.GroupReport
-	(*Histories)(nil),           // 17: commitlog.v1.Histories
-	(*GroupHistory)(nil),        // 18: commitlog.v1.GroupHistory
-	(*CopyRuns)(nil),            // 19: commitlog.v1.CopyRuns
-	(*RunRecords)(nil),          // 20: commitlog.v1.RunRecords
-	(*RunRecord)(nil),           // 21: commitlog.v1.RunRecord
-	nil,                         // 22: commitlog.v1.Leads.RelayedEntry
-	nil,                         // 23: commitlog.v1.Report.AppendedMsEntry
-	(*Peer)(nil),                // 24: commitlog.v1.Peer
-	(*Takeover)(nil),            // 25: commitlog.v1.Takeover
-	(*ProducerEpoch)(nil),       // 26: commitlog.v1.ProducerEpoch
-	(*ErrorInfo)(nil),           // 27: commitlog.v1.ErrorInfo
-	(*BackupCursor)(nil),        // 28: commitlog.v1.BackupCursor
-	(*BackupPart)(nil),          // 29: commitlog.v1.BackupPart
-	(*History)(nil),             // 30: commitlog.v1.History
+	(*Access)(nil),              // 3: commitlog.v1.Access
+	(*KeyIds)(nil),              // 4: commitlog.v1.KeyIds
+	(*Leads)(nil),               // 5: commitlog.v1.Leads
+	(*Room)(nil),                // 6: commitlog.v1.Room
+	(*PeerRequest)(nil),         // 7: commitlog.v1.PeerRequest
+	(*PeerResponse)(nil),        // 8: commitlog.v1.PeerResponse
+	(*TransactionCall)(nil),     // 9: commitlog.v1.TransactionCall
+	(*TransactionAnswer)(nil),   // 10: commitlog.v1.TransactionAnswer
+	(*BackupShare)(nil),         // 11: commitlog.v1.BackupShare
+	(*Probe)(nil),               // 12: commitlog.v1.Probe
+	(*Claim)(nil),               // 13: commitlog.v1.Claim
+	(*Identify)(nil),            // 14: commitlog.v1.Identify
+	(*Join)(nil),                // 15: commitlog.v1.Join
+	(*Report)(nil),              // 16: commitlog.v1.Report
+	(*GroupReport)(nil),         // 17: commitlog.v1.GroupReport
+	(*Histories)(nil),           // 18: commitlog.v1.Histories
+	(*GroupHistory)(nil),        // 19: commitlog.v1.GroupHistory
+	(*CopyRuns)(nil),            // 20: commitlog.v1.CopyRuns
+	(*RunRecords)(nil),          // 21: commitlog.v1.RunRecords
+	(*RunRecord)(nil),           // 22: commitlog.v1.RunRecord
+	nil,                         // 23: commitlog.v1.Leads.RelayedEntry
+	nil,                         // 24: commitlog.v1.Report.AppendedMsEntry
+	(*Peer)(nil),                // 25: commitlog.v1.Peer
+	(*Takeover)(nil),            // 26: commitlog.v1.Takeover
+	(*ProducerEpoch)(nil),       // 27: commitlog.v1.ProducerEpoch
+	(*ErrorInfo)(nil),           // 28: commitlog.v1.ErrorInfo
+	(*BackupCursor)(nil),        // 29: commitlog.v1.BackupCursor
+	(*BackupPart)(nil),          // 30: commitlog.v1.BackupPart
+	(*History)(nil),             // 31: commitlog.v1.History
 }
 var file_commitlog_v1_peer_proto_depIdxs = []int32{
-	24, // 0: commitlog.v1.Hello.from:type_name -> commitlog.v1.Peer
-	25, // 1: commitlog.v1.Hello.takeover:type_name -> commitlog.v1.Takeover
-	24, // 2: commitlog.v1.Hello.moved:type_name -> commitlog.v1.Peer
-	5,  // 3: commitlog.v1.Hello.room:type_name -> commitlog.v1.Room
-	4,  // 4: commitlog.v1.Hello.leads:type_name -> commitlog.v1.Leads
-	3,  // 5: commitlog.v1.Hello.keys:type_name -> commitlog.v1.KeyIds
-	22, // 6: commitlog.v1.Leads.relayed:type_name -> commitlog.v1.Leads.RelayedEntry
-	0,  // 7: commitlog.v1.Room.disk:type_name -> commitlog.v1.Room.Disk
-	2,  // 8: commitlog.v1.PeerRequest.hello:type_name -> commitlog.v1.Hello
-	13, // 9: commitlog.v1.PeerRequest.identify:type_name -> commitlog.v1.Identify
-	15, // 10: commitlog.v1.PeerRequest.report:type_name -> commitlog.v1.Report
-	19, // 11: commitlog.v1.PeerRequest.copy_runs:type_name -> commitlog.v1.CopyRuns
-	17, // 12: commitlog.v1.PeerRequest.histories:type_name -> commitlog.v1.Histories
-	14, // 13: commitlog.v1.PeerRequest.join:type_name -> commitlog.v1.Join
-	11, // 14: commitlog.v1.PeerRequest.probe:type_name -> commitlog.v1.Probe
-	12, // 15: commitlog.v1.PeerRequest.claim:type_name -> commitlog.v1.Claim
-	10, // 16: commitlog.v1.PeerRequest.backup:type_name -> commitlog.v1.BackupShare
-	8,  // 17: commitlog.v1.PeerRequest.transaction:type_name -> commitlog.v1.TransactionCall
-	13, // 18: commitlog.v1.PeerResponse.identify:type_name -> commitlog.v1.Identify
-	15, // 19: commitlog.v1.PeerResponse.report:type_name -> commitlog.v1.Report
-	20, // 20: commitlog.v1.PeerResponse.run_records:type_name -> commitlog.v1.RunRecords
-	17, // 21: commitlog.v1.PeerResponse.histories:type_name -> commitlog.v1.Histories
-	10, // 22: commitlog.v1.PeerResponse.backup:type_name -> commitlog.v1.BackupShare
-	9,  // 23: commitlog.v1.PeerResponse.transaction:type_name -> commitlog.v1.TransactionAnswer
-	1,  // 24: commitlog.v1.TransactionCall.action:type_name -> commitlog.v1.TransactionCall.Action
-	26, // 25: commitlog.v1.TransactionCall.producer:type_name -> commitlog.v1.ProducerEpoch
-	27, // 26: commitlog.v1.TransactionAnswer.error:type_name -> commitlog.v1.ErrorInfo
-	28, // 27: commitlog.v1.BackupShare.cursor:type_name -> commitlog.v1.BackupCursor
-	29, // 28: commitlog.v1.BackupShare.parts:type_name -> commitlog.v1.BackupPart
-	24, // 29: commitlog.v1.Identify.peer:type_name -> commitlog.v1.Peer
-	3,  // 30: commitlog.v1.Identify.keys:type_name -> commitlog.v1.KeyIds
-	16, // 31: commitlog.v1.Report.groups:type_name -> commitlog.v1.GroupReport
-	23, // 32: commitlog.v1.Report.appended_ms:type_name -> commitlog.v1.Report.AppendedMsEntry
-	18, // 33: commitlog.v1.Histories.groups:type_name -> commitlog.v1.GroupHistory
-	30, // 34: commitlog.v1.GroupHistory.history:type_name -> commitlog.v1.History
-	21, // 35: commitlog.v1.RunRecords.records:type_name -> commitlog.v1.RunRecord
-	4,  // 36: commitlog.v1.Leads.RelayedEntry.value:type_name -> commitlog.v1.Leads
-	37, // [37:37] is the sub-list for method output_type
-	37, // [37:37] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	25, // 0: commitlog.v1.Hello.from:type_name -> commitlog.v1.Peer
+	26, // 1: commitlog.v1.Hello.takeover:type_name -> commitlog.v1.Takeover
+	25, // 2: commitlog.v1.Hello.moved:type_name -> commitlog.v1.Peer
+	6,  // 3: commitlog.v1.Hello.room:type_name -> commitlog.v1.Room
+	5,  // 4: commitlog.v1.Hello.leads:type_name -> commitlog.v1.Leads
+	4,  // 5: commitlog.v1.Hello.keys:type_name -> commitlog.v1.KeyIds
+	3,  // 6: commitlog.v1.Hello.access:type_name -> commitlog.v1.Access
+	23, // 7: commitlog.v1.Leads.relayed:type_name -> commitlog.v1.Leads.RelayedEntry
+	0,  // 8: commitlog.v1.Room.disk:type_name -> commitlog.v1.Room.Disk
+	2,  // 9: commitlog.v1.PeerRequest.hello:type_name -> commitlog.v1.Hello
+	14, // 10: commitlog.v1.PeerRequest.identify:type_name -> commitlog.v1.Identify
+	16, // 11: commitlog.v1.PeerRequest.report:type_name -> commitlog.v1.Report
+	20, // 12: commitlog.v1.PeerRequest.copy_runs:type_name -> commitlog.v1.CopyRuns
+	18, // 13: commitlog.v1.PeerRequest.histories:type_name -> commitlog.v1.Histories
+	15, // 14: commitlog.v1.PeerRequest.join:type_name -> commitlog.v1.Join
+	12, // 15: commitlog.v1.PeerRequest.probe:type_name -> commitlog.v1.Probe
+	13, // 16: commitlog.v1.PeerRequest.claim:type_name -> commitlog.v1.Claim
+	11, // 17: commitlog.v1.PeerRequest.backup:type_name -> commitlog.v1.BackupShare
+	9,  // 18: commitlog.v1.PeerRequest.transaction:type_name -> commitlog.v1.TransactionCall
+	14, // 19: commitlog.v1.PeerResponse.identify:type_name -> commitlog.v1.Identify
+	16, // 20: commitlog.v1.PeerResponse.report:type_name -> commitlog.v1.Report
+	21, // 21: commitlog.v1.PeerResponse.run_records:type_name -> commitlog.v1.RunRecords
+	18, // 22: commitlog.v1.PeerResponse.histories:type_name -> commitlog.v1.Histories
+	11, // 23: commitlog.v1.PeerResponse.backup:type_name -> commitlog.v1.BackupShare
+	10, // 24: commitlog.v1.PeerResponse.transaction:type_name -> commitlog.v1.TransactionAnswer
+	1,  // 25: commitlog.v1.TransactionCall.action:type_name -> commitlog.v1.TransactionCall.Action
+	27, // 26: commitlog.v1.TransactionCall.producer:type_name -> commitlog.v1.ProducerEpoch
+	28, // 27: commitlog.v1.TransactionAnswer.error:type_name -> commitlog.v1.ErrorInfo
+	29, // 28: commitlog.v1.BackupShare.cursor:type_name -> commitlog.v1.BackupCursor
+	30, // 29: commitlog.v1.BackupShare.parts:type_name -> commitlog.v1.BackupPart
+	25, // 30: commitlog.v1.Identify.peer:type_name -> commitlog.v1.Peer
+	4,  // 31: commitlog.v1.Identify.keys:type_name -> commitlog.v1.KeyIds
+	3,  // 32: commitlog.v1.Identify.access:type_name -> commitlog.v1.Access
+	17, // 33: commitlog.v1.Report.groups:type_name -> commitlog.v1.GroupReport
+	24, // 34: commitlog.v1.Report.appended_ms:type_name -> commitlog.v1.Report.AppendedMsEntry
+	19, // 35: commitlog.v1.Histories.groups:type_name -> commitlog.v1.GroupHistory
+	31, // 36: commitlog.v1.GroupHistory.history:type_name -> commitlog.v1.History
+	22, // 37: commitlog.v1.RunRecords.records:type_name -> commitlog.v1.RunRecord
+	5,  // 38: commitlog.v1.Leads.RelayedEntry.value:type_name -> commitlog.v1.Leads
+	39, // [39:39] is the sub-list for method output_type
+	39, // [39:39] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_peer_proto_init() }
@@ -2059,7 +2167,7 @@ func file_commitlog_v1_peer_proto_init() {
 	file_commitlog_v1_backup_proto_init()
 	file_commitlog_v1_log_proto_init()
 	file_commitlog_v1_state_proto_init()
-	file_commitlog_v1_peer_proto_msgTypes[4].OneofWrappers = []any{
+	file_commitlog_v1_peer_proto_msgTypes[5].OneofWrappers = []any{
 		(*PeerRequest_Identify)(nil),
 		(*PeerRequest_Report)(nil),
 		(*PeerRequest_CopyRuns)(nil),
@@ -2070,14 +2178,14 @@ func file_commitlog_v1_peer_proto_init() {
 		(*PeerRequest_Backup)(nil),
 		(*PeerRequest_Transaction)(nil),
 	}
-	file_commitlog_v1_peer_proto_msgTypes[13].OneofWrappers = []any{}
+	file_commitlog_v1_peer_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_peer_proto_rawDesc), len(file_commitlog_v1_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -79,7 +79,7 @@ func startTidemark(t *testing.T) *endpoint {
 	require.NoError(t, os.WriteFile(tokens, fmt.Appendf(nil, "%s %x\n", user, sha256.Sum256([]byte(password))), 0o600))
 	config := server.Config{AutoCreate: true, ConsumerSession: longTime * time.Millisecond}
 	open := servertest.Start(t, servertest.Options{Engine: engine.Options{MaintainEvery: 24 * time.Hour, Reserve: -1}, Server: config})
-	return &endpoint{open.KafkaAddr, servertest.Start(t, servertest.Options{Auth: auth.Config{TokensFile: tokens, TokensWithoutTLS: true}}).KafkaAddr}
+	return &endpoint{open.KafkaAddr, servertest.Start(t, servertest.Options{Auth: auth.Config{TokensFile: tokens}}).KafkaAddr}
 }
 
 func dial(t *testing.T, address string) net.Conn {

@@ -154,9 +154,6 @@ func (a *API) step(token []byte) (challenge []byte, err error) {
 // plain checks a message of RFC 4616, and keeps its token if it is good. The password is a token, and
 // the user is the name of that token.
 func (a *API) plain(message []byte) (auth.Principal, error) {
-	if a.caller.Principal() == auth.Anonymous {
-		return auth.Anonymous, nil // the server has nothing to check it against
-	}
 	const actsAs, user, password = 0, 1, 2
 	parts := strings.SplitN(string(message), "\x00", 4)
 	if len(parts) != 3 || parts[password] == "" || parts[actsAs] != "" && parts[actsAs] != parts[user] {
@@ -166,7 +163,7 @@ func (a *API) plain(message []byte) (auth.Principal, error) {
 	principal, err := a.guard.Identify(credentials)
 	if err != nil {
 		return "", err
-	} else if string(principal) != "user:"+parts[user] {
+	} else if principal != auth.Anonymous && string(principal) != "user:"+parts[user] {
 		// The name stays out of the log, since some clients put the token there too.
 		return "", reason.New(reason.Unauthenticated, "SASL PLAIN: want the user name %q, which is the name of the token",
 			strings.TrimPrefix(string(principal), "user:"))

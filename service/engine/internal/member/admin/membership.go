@@ -41,6 +41,9 @@ func (m *Membership) AddMember(ctx context.Context, req *pb.AddMemberRequest) er
 	if err := m.host.Peers.Keys().CheckNewcomer(newcomer); err != nil {
 		return err
 	}
+	if err := m.host.Peers.Access().CheckNewcomer(newcomer); err != nil {
+		return err
+	}
 	return m.decider.ChangeRoster(ctx, func(roster *pb.Roster) error {
 		added, err := rosters.AddMember(roster, req, newcomer)
 		if !added {

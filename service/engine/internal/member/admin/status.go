@@ -54,6 +54,7 @@ func (r *Reporter) Describe(ctx context.Context, status *pb.Status) {
 	proto.Merge(status, <-placements)
 	status.Warnings = append(status.Warnings, r.Auditor.Warnings()...)
 	status.Warnings = append(status.Warnings, r.Host.Peers.Keys().Warnings()...)
+	status.Warnings = append(status.Warnings, r.Host.Peers.Access().Warnings()...)
 	status.Warnings = append(status.Warnings, o.leaderlessWarnings()...)
 	status.Warnings = append(status.Warnings, o.takeoverWarnings()...)
 }

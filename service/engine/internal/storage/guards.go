@@ -1,0 +1,52 @@
+package storage
+
+import (
+	"errors"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// Guards says how a member has checked its callers in its last run. A member serves its replicas before it
+// hears the others, so only its directory can tell it that it has lost a flag.
+//
+// Older versions ignore the Guards in server.json, and may drop them.
+type Guards struct {
+	Credentials bool `json:"credentials,omitempty"` // tokens or client CAs
+	ACL         bool `json:"acl,omitempty"`
+}
+
+// GuardsOf returns the guards of a server with that access, which may be nil.
+func GuardsOf(a *pb.Access) Guards {
+	return Guards{Credentials: a.GetTokens() != 0 || a.GetClientCas() != 0, ACL: a.GetAcl() != 0}
+}
+
+// CheckGuards refuses a member that has lost a guard, unless a flag opens it to anyone. It needs the identity.
+func (d *Dir) CheckGuards(a *pb.Access) error {
+	id, now := d.Identity(), GuardsOf(a)
+	if a == nil || a.AllowAnonymous || id.MemberID == 0 {
+		return nil
+	}
+	var lost []error
+	if id.Guards.Credentials && !now.Credentials {
+		lost = append(lost, reason.New(reason.Invalid, "%s has demanded credentials, and would now serve its cluster's logs to anyone: "+
+			"set --tokens or --client-ca again. To turn authentication off, set --allow-anonymous", d.Path))
+	}
+	if id.Guards.ACL && !now.ACL {
+		lost = append(lost, reason.New(reason.Invalid, "%s has had an ACL, and would now let each caller do everything: "+
+			"set --acl again. To give up the rules, let the ACL allow everything", d.Path))
+	}
+	return errors.Join(lost...)
+}
+
+// RememberGuards saves the guards for the next CheckGuards.
+func (d *Dir) RememberGuards(a *pb.Access) error {
+	d.saving.Lock()
+	defer d.saving.Unlock()
+	id := *d.Identity()
+	if a == nil || id.Guards == GuardsOf(a) {
+		return nil
+	}
+	id.Guards = GuardsOf(a)
+	return d.Space.Ballast.Lend(ForMaintenance, func() error { return d.writeIdentity(id, "") })
+}
