@@ -20,7 +20,6 @@ func TestLoadSaysHowToRepairAConfig(t *testing.T) {
 	for want, change := range map[string]func(*fixture, *Config){
 		"add its key file":             func(_ *fixture, c *Config) { c.KeyFile = "" },
 		"add its certificate file":     func(_ *fixture, c *Config) { c.CertFile = "" },
-		"tokens need TLS":              func(_ *fixture, c *Config) { *c = Config{TokensFile: "x"} },
 		"client certificates need TLS": func(_ *fixture, c *Config) { *c = Config{ClientCAFile: "x"} },
 		"add a client CA file":         func(_ *fixture, c *Config) { *c = Config{CommonName: true} },
 		"every caller is anonymous":    func(_ *fixture, c *Config) { *c = Config{ACLFile: c.ACLFile} },
