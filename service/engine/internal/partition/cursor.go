@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/service/internal/outcome"
+	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -96,7 +97,7 @@ func (c *cursor) useIndex(roots aborts.Roots) {
 	c.abortedBy = entry.Link{}
 	c.aborts.Use(roots)
 	if len(roots) > 0 && c.aborts.Children == nil { // so a log without aborts allocates nothing
-		c.aborts.Children = c.reader.files.Children
+		c.aborts.Children = c.reader.files.SalvagedChildren
 	}
 }
 
@@ -109,7 +110,12 @@ func (c *cursor) judge(e entry.Entry) (err error) {
 	case e.Kind == entry.KindMarker:
 		c.abortedBy, _ = outcome.AbortOf(e.Header, e.Marker())
 	default:
-		c.abortedBy, _, err = c.aborts.Find(e.Header)
+		var isAborted bool
+		c.abortedBy, isAborted, err = c.aborts.Find(e.Header)
+		if isAborted && aborts.IsPresumed(c.abortedBy) {
+			return reason.New(reason.Corrupt, "%s: the records at offset %d may be aborted: the marker of their transaction is damaged; "+
+				"read on from offset %d", c.reader.files.Name, e.Base, e.Next())
+		}
 	}
 	return err
 }

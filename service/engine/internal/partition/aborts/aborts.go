@@ -68,6 +68,15 @@ func (roots Roots) With(lsn uint64, h entry.Header, m entry.Marker) Roots {
 	return append(next, added)
 }
 
+// Presume returns a link for the batches in [first, end) of a transaction whose marker is damaged. They may be
+// aborted, so no reader may take them for committed.
+func Presume(producer, first, end uint64) entry.Link {
+	return entry.Link{Offset: end, Producer: producer, First: first, Lowest: first}
+}
+
+// IsPresumed reports whether a link that a Finder has returned is from [Presume].
+func IsPresumed(link entry.Link) bool { return link.LSN == 0 }
+
 // window is the number of offsets that one search covers.
 const window = 512
 
@@ -99,11 +108,16 @@ func (f *Finder) Find(h entry.Header) (marker entry.Link, aborted bool, err erro
 		}
 	}
 	for _, link := range f.found[h.Producer.ID] {
-		if outcome.Covers(link, h) {
+		if !outcome.Covers(link, h) {
+			continue
+		}
+		if !IsPresumed(link) {
 			return link, true, nil
 		}
+		marker = link // unless a readable node has that abort
+		aborted = true
 	}
-	return entry.Link{}, false, nil
+	return marker, aborted, nil
 }
 
 func (f *Finder) search(from uint64) error {

@@ -22,31 +22,6 @@ func (f *Files) Children(of entry.Link) ([]entry.Link, error) {
 	return e.Marker().Children, err
 }
 
-// SalvagedChildren is Children for a pass that gives up damaged records. In place of a damaged marker's links, it returns one
-// for each readable abort in the range of that marker's tree.
-func (f *Files) SalvagedChildren(of entry.Link) ([]entry.Link, error) {
-	children, err := f.Children(of)
-	if reason.Of(err) != reason.Corrupt {
-		return children, err
-	}
-	for lsn := wal.LSN(of.LSN) - 1; lsn >= f.WAL().FirstLSN(); lsn-- {
-		e, err := f.readEntry(lsn)
-		if reason.Of(err) == reason.Corrupt {
-			continue
-		} else if err != nil {
-			return nil, err
-		}
-		if e.Base <= of.Lowest {
-			break
-		}
-		if m := e.Marker(); e.Kind == entry.KindMarker {
-			m.Children = nil
-			children = append(children, aborts.Roots{}.With(uint64(lsn), e.Header, m)...)
-		}
-	}
-	return children, nil
-}
-
 func (f *Files) readEntry(lsn wal.LSN) (entry.Entry, error) {
 	f.CountRead()
 	data, err := f.WAL().Read(lsn, nil)

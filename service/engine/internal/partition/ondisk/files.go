@@ -33,6 +33,8 @@ type Files struct {
 	log   atomic.Pointer[wal.Log]     // nil before SetWAL
 	runs  atomic.Pointer[compact.Log] // nil before the first compaction; set under Maintenance
 	reads atomic.Uint64               // entries read
+
+	salvaged salvaged
 }
 
 // A Writer changes the write-ahead log of a partition, except for its appends.
