@@ -65,7 +65,7 @@ func TestReleasedMembersOpenAfterAForcedPromotion(t *testing.T) {
 		saved, err := os.ReadFile(paths[0])
 		require.NoError(t, err)
 		u.atLeader(func(n *node) error {
-			_, err := n.post("/v1/logs/orders/records", http.Header{"Content-Type": {"application/x-ndjson"}}, string(saved))
+			_, err := n.post("/v1/logs/orders/records?partition=0", http.Header{"Content-Type": {"application/x-ndjson"}}, string(saved))
 			return err
 		})
 		for _, lost := range []string{

@@ -55,7 +55,7 @@ func TestTheEnvironmentAndTheFileHaveTheFormsOfFlags(t *testing.T) {
 func TestTimesFindTheSameRecord(t *testing.T) {
 	connect(t)
 	tidemark("append", "--records", `{"value":"a","timestamp_ms":1769860799999}`, `{"value":"b","timestamp_ms":1769860800000}`).ok(t)
-	for _, at := range []string{"2026-01-31 12:00", "2026-01-31T13:00+0100", "1769860800000"} {
+	for _, at := range []string{"2026-01-31 12:00Z", "2026-01-31T13:00+0100", "1769860800000"} {
 		require.Equal(t, "b\n", tidemark("read", "--values", "--since", at).ok(t))
 		require.Regexp(t, `default +0 +- +1\n`, tidemark("groups", "reset", "g", "-l", "default", "--dry-run", "--to", at).ok(t))
 	}

@@ -65,7 +65,7 @@ func TestAComputedIDReachesNoProducerOfAnother(t *testing.T) {
 	id, _, err := k.ProducerID(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, "SEQUENCE_GAP", a.produce(aimedAt(uint64(id)), 0, 1))
-	require.Equal(t, "duplicate", b.produce(uint64(id), 0, 0))
+	require.Equal(t, "INVALID", b.produce(uint64(id), 0, 0), "bob has used that sequence over Kafka")
 
 	req := kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{{Topic: "default", Partitions: []int32{0}}}}
 	resp, err := req.RequestWith(t.Context(), k)
