@@ -27,11 +27,51 @@ func (l *Log) AppendAt(ctx context.Context, offset uint64, records ...*Record) e
 }
 
 func (l *Log) append(ctx context.Context, expect *uint64, records []*Record) (uint64, error) {
-	p, err := encode(records)
+	p, err := l.prepare(ctx, records)
 	if err != nil {
 		return 0, err
 	}
 	p.expect = expect
+	return l.complete(ctx, p)
+}
+
+// AppendCopy appends one record that was read from a log. If expect is not nil, it is like [Log.AppendAt].
+//
+// A Kafka producer can store a record that is too large for Append, since its limits count compressed bytes.
+// AppendCopy has those limits. To read such a record, a stock gRPC client must raise its own limit.
+func (l *Log) AppendCopy(ctx context.Context, expect *uint64, r *Record) (offset uint64, err error) {
+	if !wellFormed(r) {
+		return 0, errMalformed(0)
+	}
+	if err := l.checkAppend(ctx, []*Record{r}); err != nil {
+		return 0, err
+	}
+	// No compression comes first, since a log may have a limit for expanded records.
+	for _, c := range []entry.Compression{entry.None, entry.Zstd, entry.Gzip} {
+		batch := entry.PackKafka(r, c)
+		if size := len(batch); size > entry.MaxKafkaBatch {
+			err = tooManyBytes(size, entry.MaxKafkaBatch)
+			continue
+		}
+		data, _ := proto.Marshal(&pb.AppendRequest{KafkaBatch: batch}) // bytes always encode
+		offset, err = l.complete(ctx, &Pending{count: 1, items: 1, expect: expect, kafka: true, data: data, done: make(chan struct{})})
+		if reason.Of(err) != reason.TooLarge {
+			break
+		}
+	}
+	return offset, err
+}
+
+func (l *Log) prepare(ctx context.Context, records []*Record) (*Pending, error) {
+	p, err := encode(records)
+	if err != nil {
+		return nil, err
+	}
+	return p, l.checkAppend(ctx, records)
+}
+
+// complete queues p, and waits for its result.
+func (l *Log) complete(ctx context.Context, p *Pending) (uint64, error) {
 	w := l.writer()
 	if err := w.add(ctx, p); err != nil {
 		return 0, err
@@ -47,8 +87,10 @@ func (l *Log) append(ctx context.Context, expect *uint64, records []*Record) (ui
 // AppendAsync is like [Log.Append], but returns once the append has its place in the client's
 // order. It blocks only while the buffer is full, and ctx bounds only that wait. If it returns an
 // error, nothing was appended.
+//
+// Without [Log.Partition], the first append with a key also waits for the number of the log's partitions.
 func (l *Log) AppendAsync(ctx context.Context, records ...*Record) (*Pending, error) {
-	p, err := encode(records)
+	p, err := l.prepare(ctx, records)
 	if err != nil {
 		return nil, err
 	}
@@ -70,6 +112,7 @@ type Pending struct {
 	count  int     // of records
 	items  int     // records and headers
 	expect *uint64 // the offset that AppendAt asks for
+	kafka  bool    // data is the field "kafka_batch"
 	async  bool
 	done   chan struct{}
 
@@ -81,6 +124,9 @@ type Pending struct {
 	offset uint64
 	err    error
 }
+
+// isAlone reports whether p needs a batch of its own.
+func (p *Pending) isAlone() bool { return p.expect != nil || p.kafka }
 
 // Wait returns the result of the append, as [Log.Append] does. If ctx ends first, the append goes
 // on, and the error has the reason UnknownOutcome. The caller may then wait again.
@@ -117,7 +163,7 @@ func encode(records []*Record) (*Pending, error) {
 	items := len(records)
 	for i, r := range records {
 		if !wellFormed(r) {
-			return nil, reason.New(reason.Invalid, "record %d or a header of it is nil, or has unknown fields", i)
+			return nil, errMalformed(i)
 		}
 		items += len(r.Headers)
 	}
@@ -129,10 +175,17 @@ func encode(records []*Record) (*Pending, error) {
 		return nil, reason.New(reason.Invalid, "encode the records: %w", err)
 	}
 	if size := len(data); size > entry.MaxPayload {
-		return nil, reason.New(reason.TooLarge, "the append has %d bytes, and the limit is %d",
-			size, entry.MaxPayload).WithExpected(entry.MaxPayload, uint64(size))
+		return nil, tooManyBytes(size, entry.MaxPayload)
 	}
 	return &Pending{count: len(records), items: items, data: data, done: make(chan struct{})}, nil
+}
+
+func tooManyBytes(size, limit int) error {
+	return reason.New(reason.TooLarge, "the append has %d bytes, and the limit is %d", size, limit).WithExpected(uint64(limit), uint64(size))
+}
+
+func errMalformed(i int) error {
+	return reason.New(reason.Invalid, "record %d or a header of it is nil, or has unknown fields", i)
 }
 
 func wellFormed(r *Record) bool {

@@ -136,7 +136,7 @@ func TestANewConnectionDoesNotEndTheCallsOnTheOldOne(t *testing.T) {
 		}
 		return nil
 	})
-	log, slow := connect(t, b.url, nil).Log("l"), make(chan error)
+	log, slow := connect(t, b.url, nil).Log("l").Partition(0), make(chan error)
 	require.NoError(t, errorOf(log.Trim(t.Context(), 0)))
 	go func() { slow <- errorOf(log.Trim(t.Context(), 0)) }()
 	<-running
@@ -157,7 +157,7 @@ func TestBehindABalancerTheClientLeavesAMemberWithoutALeader(t *testing.T) {
 		}
 		return nil
 	})
-	require.NoError(t, errorOf(connect(t, b.url, nil).Log("l").Trim(t.Context(), 0)))
+	require.NoError(t, errorOf(connect(t, b.url, nil).Log("l").Partition(0).Trim(t.Context(), 0)))
 }
 
 func TestAChangeGoesPastADeadMemberBehindABalancer(t *testing.T) {

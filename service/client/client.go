@@ -45,6 +45,9 @@ var (
 	ErrUnreachable = errors.New("cannot reach the server")
 )
 
+// ErrSeveralPartitions says that a call needs [Log.Partition]. The error also has the reason Invalid.
+var ErrSeveralPartitions = errors.New("the call must name one")
+
 // Reach is a set of servers. It also limits the leaders that the client follows.
 type Reach int
 
@@ -128,6 +131,7 @@ type Client struct {
 	mu      struct {
 		sync.Mutex
 		writers map[partition]*writer
+		places  map[partition]place
 	}
 }
 
@@ -145,6 +149,7 @@ func New(address string, options *Options) (*Client, error) {
 	c := &Client{options: o, named: make(chan *pb.InitProducerResponse, 1)}
 	c.named <- nil
 	c.mu.writers = make(map[partition]*writer)
+	c.mu.places = make(map[partition]place)
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	var err error
 	if c.routes, err = newRoutes(c, address); err != nil {
@@ -235,7 +240,8 @@ func (c *Client) CompactLog(ctx context.Context, name string) (*LogInfo, error) 
 	return query(ctx, c, anyMember, (*server).CompactLog, &pb.CompactLogRequest{Log: name})
 }
 
-// ListLogs returns the logs whose names start with prefix.
+// ListLogs returns the logs whose names start with prefix. Without a majority, a member lists them as it
+// last knew them. [Log.Info] does not.
 func (c *Client) ListLogs(ctx context.Context, prefix string) ([]*LogInfo, error) {
 	list, err := query(ctx, c, anyMember, (*server).ListLogs, &pb.ListLogsRequest{Prefix: prefix})
 	return list.GetLogs(), err

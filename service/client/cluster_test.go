@@ -6,9 +6,11 @@ import (
 	"iter"
 	"os"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/service/client"
@@ -86,7 +88,7 @@ func TestReadersLeaveAMemberThatIsCutOff(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, value, string(r.Value))
 	}
-	poller := connect(t, addresses, nil).Log("l")
+	poller := connect(t, addresses, nil).Log("l").Stale()
 	await(t, func() bool { return len(must(poller.Read(ctx, 2, nil)).Records) == 2 })
 }
 
@@ -132,4 +134,20 @@ func TestReadThatMeetsDamageGoesOnElsewhere(t *testing.T) {
 	pinned := connect(t, damaged.URL, &client.Options{Pinned: true})
 	await(t, func() bool { page, err = pinned.Log("l").Read(t.Context(), 0, nil); return err == nil }) // after the repair
 	require.Equal(t, "precious", string(page.Records[0].Value))
+}
+
+func TestReadersSeeWhatAMemberHasMissed(t *testing.T) {
+	members, ctx := startCluster(t, engine.Cluster{}), t.Context()
+	leader := members.Leader("l", 0)
+	follower := members.Others(leader)[0]
+	follower.Isolate()
+	put(t, connect(t, leader.URL, nil).Log("l"), "missed")
+	open := func() *client.Log { return connect(t, follower.URL+","+leader.URL, nil).Log("l") }
+	require.Zero(t, must(open().Stale().Offsets(ctx)).HighWatermark)
+
+	var readers sync.WaitGroup
+	readers.Go(func() { assert.EqualValues(t, 1, must(open().Offsets(ctx)).HighWatermark) })
+	readers.Go(func() { assert.Len(t, must(open().Read(ctx, 0, nil)).Records, 1) })
+	readers.Go(func() { assert.EqualValues(t, 1, must(open().OffsetAt(ctx, time.Now().Add(time.Hour)))) })
+	readers.Wait()
 }

@@ -3,7 +3,8 @@
 //
 // # Calls
 //
-// [New] returns a client, and [Client.Log] names partition 0 of a log. [Log.Partition] names another one.
+// [New] returns a client, and [Client.Log] names a log. If that has several partitions, [Log.Info] lists them,
+// and [Log.Partition] names one.
 //
 //   - [Log.Append] waits until the records are durable. [Log.AppendAsync] does not: call [Log.Flush] later.
 //   - [Log.AppendAt] appends only at a given offset.
@@ -76,7 +77,7 @@
 // waits and the member sends nothing for 200 ms, the client asks it for a sign of life. Without an
 // answer in 1 s, the client closes its connections to that member. A slow member keeps its calls.
 //
-// Each member that has a partition serves its reads, and the others name such a member. A follower
-// may lag. [Log.Linearizable] rules that out.
+// Each member that has a partition serves its reads, and the others name such a member. A read sees
+// every append that had succeeded before it, so it needs a majority. [Log.Stale] does without both.
 // [Options.Pinned] keeps a client at one member.
 package client

@@ -93,7 +93,7 @@ func TestClientPassesDeadLeaderlessAndStaleMembers(t *testing.T) {
 	leaderless, stale := newStandIn(t, inClear, ledBy("")), newStandIn(t, inClear, ledBy(dead))
 	addresses := strings.Join([]string{dead, leaderless.URL, stale.URL, s.URL}, ", ")
 	put(t, connect(t, addresses, &client.Options{NoIdempotence: true}).Log("l"), "0", "1")
-	require.EqualValues(t, 1, must(connect(t, addresses, nil).Log("l").Trim(t.Context(), 1)))
+	require.EqualValues(t, 1, must(connect(t, addresses, nil).Log("l").Partition(0).Trim(t.Context(), 1)))
 }
 
 func TestCircleOfRedirectsEnds(t *testing.T) {

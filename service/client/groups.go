@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -22,6 +23,9 @@ type (
 // consumers are members of the group, the reason is GroupInUse. After UnknownOutcome, the caller
 // can safely repeat the call.
 func (c *Client) CommitOffsets(ctx context.Context, group string, offsets ...*GroupOffset) error {
+	if slices.ContainsFunc(offsets, func(o *GroupOffset) bool { return o.GetLog() == "" }) {
+		return errNoName
+	}
 	_, err := change(ctx, c, coordinator, (*server).CommitOffsets, &pb.CommitOffsetsRequest{Group: group, Offsets: offsets})
 	return err
 }

@@ -74,10 +74,10 @@ func (o *outbox) hasRoom() bool {
 func (o *outbox) merge() *batch {
 	first := o.queue[0]
 	n, size, items, count := 1, len(first.data), first.items, first.count
-	for ; n < len(o.queue) && n != first.maxMerge && first.expect == nil; n++ {
+	for ; n < len(o.queue) && n != first.maxMerge && !first.isAlone(); n++ {
 		p := o.queue[n]
 		size, items = size+len(p.data), items+p.items
-		if p.expect != nil || size > o.options.BatchBytes || items > entry.MaxItems {
+		if p.isAlone() || size > o.options.BatchBytes || items > entry.MaxItems {
 			break
 		}
 		count += p.count

@@ -12,7 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -55,7 +58,8 @@ type TailOptions struct {
 }
 
 // Tail returns an iterator over the records from start on. At the end of the log it waits for more.
-// The options may be nil. The server fixes the start when the loop begins.
+// The options may be nil. The server fixes the start when the loop begins. In a cluster, only that
+// step needs a majority.
 //
 // After a broken connection or a restart of the server, Tail resumes at the next offset. It neither
 // skips nor repeats a record. If that offset was trimmed meanwhile, the reason is Trimmed. If
@@ -71,13 +75,20 @@ func (l *Log) Tail(ctx context.Context, start Start, options *TailOptions) iter.
 	}
 	heartbeat := max(cmp.Or(o.Heartbeat, 5*time.Second), 100*time.Millisecond)
 	return func(yield func(*Record, error) bool) {
-		t := tail{client: l.client, partition: l.partition, yield: yield, heartbeat: heartbeat, patience: 3 * heartbeat}
+		if l.name == "" {
+			yield(nil, errNoName)
+			return
+		}
+		t := tail{log: l, yield: yield, heartbeat: heartbeat, patience: 3 * heartbeat}
 		t.request = &pb.TailRequest{
 			Log: l.name, Partition: l.index, StopAt: o.StopAt, MaxBytes: o.MaxBytes, HeartbeatMs: milliseconds(heartbeat),
-			ReadUncommitted: l.uncommitted,
+			ReadUncommitted: l.uncommitted, Consistency: l.consistency,
 		}
 		if start.set != nil {
 			start.set(t.request)
+		}
+		if from, ok := t.request.Start.(*pb.TailRequest_Offset); ok {
+			t.logID = l.idAt(from.Offset)
 		}
 		if err := t.run(ctx); err != nil {
 			yield(nil, err)
@@ -87,13 +98,12 @@ func (l *Log) Tail(ctx context.Context, start Start, options *TailOptions) iter.
 
 // tail is one loop over Log.Tail.
 type tail struct {
-	client    *Client
-	partition partition
+	log       *Log
 	heartbeat time.Duration
 	yield     func(*Record, error) bool
 	request   *pb.TailRequest // starts after the last record that the loop has got
 	patience  time.Duration   // for one message
-	logID     string          // from the first message
+	logID     string          // that the next message must have, or empty
 	backoff   backoff
 }
 
@@ -103,10 +113,10 @@ var (
 )
 
 func (t *tail) run(ctx context.Context) error {
-	ctx, release := t.client.bind(ctx)
+	ctx, release := t.log.client.bind(ctx)
 	defer release()
 	for ctx.Err() == nil {
-		s := t.client.routes.pick(t.partition)
+		s := t.log.client.routes.pick(t.log.partition)
 		err := t.stream(ctx, s)
 		if err == nil {
 			return nil
@@ -116,7 +126,7 @@ func (t *tail) run(ctx context.Context) error {
 			t.patience *= 2 // On a slow link, a large message may need longer.
 		}
 		err = s.explain(ctx, err)
-		delay, ok := t.backoff.next(t.partition, s, err)
+		delay, ok := t.backoff.next(t.log.partition, s, err)
 		if !ok && err != errLeaderless {
 			return err
 		}
@@ -127,7 +137,7 @@ func (t *tail) run(ctx context.Context) error {
 
 // stream follows one stream, and releases s. It returns nil if the loop is over.
 func (t *tail) stream(ctx context.Context, s *server) (err error) {
-	defer t.client.routes.release(s)
+	defer t.log.client.routes.release(s)
 	defer s.watch(t.heartbeat, always)()
 	var conn atomic.Pointer[net.Conn]
 	live, cancel := context.WithCancelCause(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
@@ -142,20 +152,17 @@ func (t *tail) stream(ctx context.Context, s *server) (err error) {
 			drop(conn.Load())
 		}
 	}()
-	stream, err := s.Tail(live, t.request)
+	stream, page, err := t.open(live, s)
 	if err != nil {
 		return err
 	}
 	defer stream.Close()
 	for first := true; ; first = false {
-		page, err := stream.Receive()
-		if err != nil {
+		watchdog.Stop()
+		if err := t.log.accept(page, t.logID); err != nil {
 			return err
 		}
-		watchdog.Stop()
-		if t.logID = cmp.Or(t.logID, page.LogId); page.LogId != t.logID {
-			return reason.New(reason.NoSuchLog, "log %s was replaced by another log of that name", t.request.Log)
-		}
+		t.logID = page.LogId
 		for _, r := range page.Records {
 			if ctx.Err() != nil {
 				return ctx.Err()
@@ -168,14 +175,48 @@ func (t *tail) stream(ctx context.Context, s *server) (err error) {
 			return nil
 		}
 		t.request.Start = &pb.TailRequest_Offset{Offset: page.NextOffset}
+		t.request.Consistency = pb.Consistency_CONSISTENCY_STALE // the start is fixed, so a member that lags only delays the tail
 		t.backoff = backoff{}
 		// The first message comes at once, so skip it here. Otherwise the tail would switch members
 		// without a pause while none has a leader.
-		if !first && page.GetLeaderless() && len(page.Records) == 0 && !t.client.options.Pinned {
+		if !first && page.GetLeaderless() && len(page.Records) == 0 && !t.log.client.options.Pinned {
 			return errLeaderless
 		}
 		watchdog.Reset(t.patience)
+		if page, err = stream.Receive(); err != nil {
+			return err
+		}
 	}
+}
+
+type tailStream = commitlogv1connect.LogServiceTailClientStream
+
+// open returns a stream and its first message. See older.go for the second try.
+func (t *tail) open(ctx context.Context, s *server) (tailStream, *Page, error) {
+	stream, page, err := openTail(ctx, s, t.request)
+	if !mayBeOlder(err) {
+		return stream, page, err
+	}
+	if t.request.Consistency != pb.Consistency_CONSISTENCY_STALE {
+		if err := t.log.catchUp(ctx, s); err != nil {
+			return stream, nil, err
+		}
+	}
+	request := proto.CloneOf(t.request)
+	request.Consistency = pb.Consistency_CONSISTENCY_UNSPECIFIED
+	return openTail(ctx, s, request)
+}
+
+func openTail(ctx context.Context, s *server, request *pb.TailRequest) (tailStream, *Page, error) {
+	stream, err := s.Tail(ctx, request)
+	if err != nil {
+		return stream, nil, err
+	}
+	page, err := stream.Receive()
+	if err != nil {
+		stream.Close()
+	}
+	return stream, page, err
 }
 
 // drop closes a dead connection. Otherwise the next stream would use it again.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -33,6 +34,7 @@ type writer struct {
 	buffer *semaphore.Weighted // bytes of unfinished appends
 	wake   chan struct{}       // the outbox may have something to send
 	alarm  *time.Timer         // ends a wait of gather
+	sole   atomic.Bool         // the log is known to have one partition
 
 	mu struct {
 		sync.Mutex
@@ -344,6 +346,9 @@ func (w *writer) receive(ctx context.Context, s *server, stream appendStream) er
 			return w.hitProxyLimit()
 		} else if err != nil {
 			return s.explain(ctx, err)
+		}
+		if response.Partitions != nil {
+			w.sole.Store(false)
 		}
 		if err := w.apply(response.Answers); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -235,6 +236,24 @@ func transcode(dst []byte, e Entry) ([]byte, error) {
 	be.PutUint64(dst[start+atMaxTime:], uint64(maxTime))
 	be.PutUint32(dst[start+atRecordCount:], count)
 	return dst, s.err()
+}
+
+// PackKafka returns a Kafka batch that has one record, the compression c and no producer. It checks no limit.
+func PackKafka(r *pb.Record, c Compression) []byte {
+	body := []byte{0, 0, 0} // the attributes, and the deltas of the timestamp and the offset
+	body = appendNullable(appendNullable(body, r.Key), r.Value)
+	body = binary.AppendVarint(body, int64(len(r.Headers)))
+	for _, h := range r.Headers {
+		body = append(binary.AppendVarint(body, int64(len(h.Key))), h.Key...)
+		body = appendNullable(body, h.Value)
+	}
+	batch := c.appendKafka(bytes.Clone(blankKafka[:]), appendNullable(nil, body))
+	be.PutUint16(batch[atAttributes:], uint16(c))
+	be.PutUint64(batch[atBaseTime:], uint64(r.TimestampMs))
+	be.PutUint64(batch[atMaxTime:], uint64(r.TimestampMs))
+	be.PutUint32(batch[atRecordCount:], 1)
+	sealKafka(batch)
+	return batch
 }
 
 // sealKafka sets the length and the CRC.

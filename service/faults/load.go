@@ -282,7 +282,7 @@ func (l *load) saw(reader *check.Reader, p check.Poll) {
 }
 
 func (l *load) read(ctx context.Context, m *member, reader *check.Reader) {
-	page, err := m.client.Log(logName).Read(ctx, l.position(reader), nil)
+	page, err := m.client.Log(logName).Stale().Read(ctx, l.position(reader), nil)
 	if reason.Of(err) == reason.Trimmed {
 		l.saw(reader, check.Poll{Start: reason.InfoOf(err).StartOffset})
 	} else if len(page.GetRecords()) > 0 {

@@ -109,7 +109,7 @@ func (r *rig) exhaust(how string, bytes int, fill func() (undo func())) {
 	}
 	commits := r.commitUntilRefused(ctx, c, name, partitions)
 	for _, m := range r.members {
-		page, err := m.client.Log(name).Read(ctx, 0, nil)
+		page, err := m.client.Log(name).Partition(0).Stale().Read(ctx, 0, nil)
 		r.must(err)
 		if health := r.health(m); len(page.Records) == 0 || !saysFull(health) {
 			r.fatal("%s reads %d records from its full disk, and its status says: %s", m.name, len(page.Records), health)

@@ -13,6 +13,9 @@ import (
 )
 
 func (a api) Trim(ctx context.Context, req *pb.TrimRequest) (*pb.TrimResponse, error) {
+	if err := engine.CheckName(req.Log); err != nil { // an unset variable must not trim the default log
+		return nil, err
+	}
 	c := callOf(ctx)
 	log, p, err := a.partition(c, auth.Trim, req.Log, req.Partition)
 	if err != nil {
@@ -108,7 +111,11 @@ func (a api) CompactLog(ctx context.Context, req *pb.CompactLogRequest) (*pb.Log
 
 // ListLogs lists the logs to which the caller has any right.
 func (a api) ListLogs(ctx context.Context, req *pb.ListLogsRequest) (*pb.ListLogsResponse, error) {
-	if err := a.refresh(ctx); err != nil {
+	catchUp := a.refresh
+	if req.GetFresh() {
+		catchUp = a.config.Engine.Barrier
+	}
+	if err := catchUp(ctx); err != nil {
 		return nil, err
 	}
 	var logs []*engine.Log

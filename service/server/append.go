@@ -66,6 +66,7 @@ type ordered struct {
 	size   int
 	ack    pb.Ack
 	began  time.Time
+	log    *engine.Log
 
 	warning    string      // for the client, or empty
 	repetition *repetition // nil for a new batch
@@ -90,6 +91,7 @@ func (a api) order(c *call, req *pb.AppendRequest) ordered {
 		conditions.Producer = entry.Producer{ID: c.principal.ScopeProducer(ref.Id), Epoch: ref.Epoch, Sequence: ref.Sequence}
 		conditions.Owner = c.principal.Owner()
 	}
+	o.log = log
 	o.count, o.size = batch.Count, len(batch.Payload)
 	o.warning = a.warnOfSeconds(c, cmp.Or(req.Log, DefaultLog), req.Records)
 	o.ticket, o.err = p.Append(batch, conditions)
@@ -121,12 +123,14 @@ func (a api) prepare(c *call, req *pb.AppendRequest) (log *engine.Log, p engine.
 		return nil, nil, b, reason.New(reason.Invalid, "the id of the producer is 0, want any other number")
 	}
 	log, p, err = a.find(c, name, req.Partition)
-	if reason.Of(err) == reason.NoSuchLog && a.config.AutoCreate && req.Partition == 0 && len(req.Records) > 0 {
+	if reason.Of(err) == reason.NoSuchLog && a.config.AutoCreate && req.Partition == 0 && len(req.Records)+len(req.KafkaBatch) > 0 {
 		if _, err = a.create(c, name, nil); err == nil || reason.Of(err) == reason.LogExists {
 			log, p, err = a.find(c, name, req.Partition)
 		}
 	}
-	if err == nil {
+	if err == nil && len(req.KafkaBatch) > 0 {
+		b, err = c.admitKafka(log, req)
+	} else if err == nil {
 		b, err = c.pack(log, req.Records)
 		err = cmp.Or(err, checkReadable(req.Records, b))
 	}
@@ -265,6 +269,7 @@ func (a api) sendAnswers(ctx context.Context, stream rpc.LogServiceAppendStreamS
 		answer := new(pb.AppendStreamResponse_Answer)
 		if appended, err := a.answer(ctx, o); err == nil {
 			answer.Result = &pb.AppendStreamResponse_Answer_Appended{Appended: appended}
+			message.Partitions = severalPartitions(o.log)
 		} else if endsStream(err) {
 			return cmp.Or(flush(), err)
 		} else {

@@ -80,7 +80,7 @@ func TestMemberThatIsCutOffSaysSoAndStillLists(t *testing.T) {
 	require.Contains(t, follower.curl("GET /readyz", ""), "503 the server is not in touch")
 	require.Equal(t, "200 ok", follower.curl("GET /livez", ""))
 	require.EqualValues(t, 1, follower.metric("tidemark_leaderless_partitions"))
-	require.Regexp(t, `^200 {"records":\[\],.*"leaderless":true`, follower.curl("GET /v1/logs/default/records", ""))
+	require.Regexp(t, `^200 {"records":\[\],.*"leaderless":true`, follower.curl("GET /v1/logs/default/records?consistency=stale", ""))
 	require.Contains(t, follower.curl("GET /v1/logs", ""), `200 {"logs":[{"log":"default"`)
 	response := follower.request("POST /v1/logs/default/records", "x")
 	require.Equal(t, http.StatusServiceUnavailable, response.StatusCode)
@@ -94,6 +94,9 @@ func TestMemberThatLagsGivesNoStaleAnswer(t *testing.T) {
 	for _, step := range []struct{ change, ask, want string }{
 		{"POST /v1/logs/default/records", "GET /v1/logs/default/offsets?consistency=linearizable", `"high_watermark":1`},
 		{"POST /v1/logs/default/records", "GET /v1/logs/default/records?consistency=linearizable", `"high_watermark":2`},
+		{"POST /v1/logs/default/records", "GET /v1/logs/default/offsets", `"high_watermark":3`},
+		{"POST /v1/logs/default/records", "GET /v1/logs/default/records", `"high_watermark":4`},
+		{"POST /v1/logs/default/records", "GET /v1/logs/default/tail?last=1&stop_at=5", `"offset":4`},
 		{"PUT /v1/logs/new", "GET /v1/logs/new/offsets", `"high_watermark":0`},
 	} {
 		follower.Isolate()

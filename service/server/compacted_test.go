@@ -110,7 +110,7 @@ func TestClientTailsAcrossGapsToNewRecords(t *testing.T) {
 	require.NoError(t, err)
 	defer c.Close()
 	var records []*pb.Record
-	for record, err := range c.Log("").Tail(ctx, client.Earliest(), &client.TailOptions{StopAt: new(uint64(gappedEnd + 1))}) {
+	for record, err := range c.Log("default").Tail(ctx, client.Earliest(), &client.TailOptions{StopAt: new(uint64(gappedEnd + 1))}) {
 		require.NoError(t, err)
 		if records = append(records, record); len(records) == len(survivors) {
 			_, err := r.logs.Append(ctx, &pb.AppendRequest{Records: []*pb.Record{{Key: []byte("e"), Value: []byte("14")}}})

@@ -143,7 +143,7 @@ func TestAtTheConnectionLimitOnlyMonitoringIsServed(t *testing.T) {
 	writer, err := client.New(r.Addr, &client.Options{RetryFor: -1})
 	require.NoError(t, err)
 	defer writer.Close()
-	_, err = writer.Log("").Append(ctx, new(client.Record))
+	_, err = writer.Log("default").Append(ctx, new(client.Record))
 	requireReason(t, reason.Overloaded, err) // not an unknown outcome
 
 	// Neither silent nor idle connections keep the probes out, and the server closes the surplus.

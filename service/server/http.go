@@ -28,7 +28,7 @@ func (s *Server) mountHTTP() {
 	s.route("POST /v1/logs/{log}/records", (*exchange).append, "partition", "key", "ack")
 	s.route("GET /v1/logs/{log}/records", (*exchange).read, "partition", "from", "limit", "max_bytes", "min_bytes", "wait", "consistency", "log_id", "isolation")
 	s.route("GET /v1/logs/{log}/records/{offset}", (*exchange).readOne, "partition", "consistency", "log_id", "isolation")
-	s.route("GET /v1/logs/{log}/tail", (*exchange).tail, "partition", "from", "last", "timestamp_ms", "stop_at", "log_id", "isolation")
+	s.route("GET /v1/logs/{log}/tail", (*exchange).tail, "partition", "consistency", "from", "last", "timestamp_ms", "stop_at", "log_id", "isolation")
 	s.route("GET /v1/logs/{log}/offsets", (*exchange).offsets, "partition", "timestamp_ms", "consistency", "isolation")
 	s.route("POST /v1/logs/{log}/trim", (*exchange).trim, "partition", "before")
 	s.route("GET /v1/logs", (*exchange).listLogs, "prefix")
@@ -190,11 +190,13 @@ func (x *exchange) consistency() pb.Consistency {
 	switch text := x.query.Get("consistency"); text {
 	case "linearizable":
 		return pb.Consistency_CONSISTENCY_LINEARIZABLE
-	case "", "committed":
+	case "stale", "committed":
+		return pb.Consistency_CONSISTENCY_STALE
+	case "", "fresh":
 	default:
-		x.invalid("consistency is %.40q, want committed or linearizable", text)
+		x.invalid("consistency is %.40q, want fresh, stale or linearizable", text)
 	}
-	return pb.Consistency_CONSISTENCY_COMMITTED
+	return pb.Consistency_CONSISTENCY_FRESH
 }
 
 // flag returns a parameter that is true or false. It is false if it is absent.

@@ -110,7 +110,7 @@ func (x *exchange) send(format feed, answer *pb.ReadResponse) (err error) {
 }
 
 func (x *exchange) tailRequest() *pb.TailRequest {
-	req := &pb.TailRequest{Log: x.log, Partition: x.uint32("partition"), ReadUncommitted: x.readUncommitted()}
+	req := &pb.TailRequest{Log: x.log, Partition: x.uint32("partition"), ReadUncommitted: x.readUncommitted(), Consistency: x.consistency()}
 	if x.query.Has("stop_at") {
 		req.StopAt = new(x.uint64("stop_at"))
 	}
@@ -134,6 +134,9 @@ func (x *exchange) tailRequest() *pb.TailRequest {
 
 	// A browser repeats the URL when it connects again, so the header counts more.
 	id := x.r.Header.Get("Last-Event-ID")
+	if id != "" { // the start is fixed, and an EventSource would give up after a refusal
+		req.Consistency = pb.Consistency_CONSISTENCY_STALE
+	}
 	offset, _, _ := strings.Cut(id, idMark)
 	if x.tag = id[len(offset):]; offset == "-1" {
 		req.Start = &pb.TailRequest_Offset{Offset: 0}

@@ -1,8 +1,11 @@
 package server
 
 import (
+	"context"
+
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -25,4 +28,24 @@ func checkReadable(records []*pb.Record, b entry.Batch) error {
 		}
 	}
 	return nil
+}
+
+// admitKafka checks the field kafka_batch as the batch of a Kafka producer. It borrows the memory to
+// expand the batch, and to compress it again.
+func (c *call) admitKafka(log *engine.Log, req *pb.AppendRequest) (b entry.Batch, err error) {
+	if len(req.Records) > 0 || entry.IsTransactional(req.KafkaBatch) {
+		return b, reason.New(reason.Invalid, "an append with kafka_batch can have no other records, and no transaction")
+	}
+	cost := entry.ExpansionCost(entry.Entry{Header: entry.Header{Codec: entry.Kafka}, Payload: req.KafkaBatch})
+	if log.Config.GetRecompress() {
+		cost += entry.CompressionCost(max(cost, len(req.KafkaBatch)))
+	}
+	var producer entry.Producer
+	if c.in.Borrow(c.ctx, cost, func() { b, producer, err = log.AdmitKafka(req.KafkaBatch) }) != nil {
+		return b, context.Cause(c.ctx)
+	}
+	if producer.ID != 0 { // it could pass for the producer of another principal
+		return entry.Batch{}, reason.New(reason.Invalid, "kafka_batch has the producer %d, want -1: use the field producer", producer.ID)
+	}
+	return b, err
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/service/entry"
+	rpc "github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
 	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -81,8 +82,8 @@ func (c *call) receive(n int) error {
 	switch {
 	case !c.admitted.Load() && c.received > maxProbe:
 		return reason.New(reason.TooLarge, "the request has more than %d bytes", maxProbe)
-	case c.received > maxRequest:
-		return errRequestTooLarge()
+	case c.received > int64(requestLimit(c.request.URL.Path)):
+		return errAbove(requestLimit(c.request.URL.Path))
 	case !strings.HasPrefix(c.request.URL.Path, "/v1/"):
 		return c.book(2 * n) // connect doubles its buffer as the bytes come
 	}
@@ -107,8 +108,18 @@ func readAll(body io.Reader) ([]byte, error) {
 	}
 }
 
-func errRequestTooLarge() error {
-	return reason.New(reason.TooLarge, "the request has more than %d bytes; a batch may have %d", maxRequest, entry.MaxPayload)
+// requestLimit returns the bytes that one message to a path may have.
+func requestLimit(path string) int {
+	if path == rpc.LogServiceAppendStreamProcedure {
+		return entry.MaxKafkaBatch + maxOther
+	}
+	return maxRequest
+}
+
+func errRequestTooLarge() error { return errAbove(maxRequest) }
+
+func errAbove(limit int) error {
+	return reason.New(reason.TooLarge, "the request has more than %d bytes; a batch may have %d", limit, entry.MaxPayload)
 }
 
 // watchedWriter notes when the client does not take an answer.

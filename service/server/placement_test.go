@@ -70,7 +70,7 @@ func TestClientFollowsAPartitionThatMoves(t *testing.T) {
 	c, err := client.New(other.URL, nil)
 	require.NoError(t, err)
 	defer c.Close()
-	log, next := c.Log("orders"), uint64(0)
+	log, next := c.Log("orders").Partition(0), uint64(0)
 	for record, err := range log.Tail(t.Context(), client.Earliest(), nil) {
 		require.NoError(t, err)
 		require.Equal(t, next, record.Offset)

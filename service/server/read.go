@@ -34,7 +34,7 @@ const (
 // reading fills answers from a partition.
 type reading struct {
 	call      *call
-	logID     string
+	log       *engine.Log
 	partition engine.Partition
 	cursor    engine.Cursor
 	stopAt    uint64
@@ -135,7 +135,7 @@ func (r *reading) add(e entry.Entry, maxBytes int, room *budget.Room) error {
 func (r *reading) take() *pb.ReadResponse {
 	b, _ := r.partition.Bounds() // the next fill returns an error
 	answer := &pb.ReadResponse{
-		Records: r.records, NextOffset: r.cursor.Offset(), LogId: r.logID,
+		Records: r.records, NextOffset: r.cursor.Offset(), LogId: r.log.ID, Partitions: r.partitions(),
 		StartOffset: b.Start, HighWatermark: r.end(b), DurableEnd: r.durableEnd(b), Epoch: b.Epoch,
 	}
 	if !r.call.server.inTouch(r.partition.Leader()) {
@@ -144,6 +144,14 @@ func (r *reading) take() *pb.ReadResponse {
 	r.records, r.size, r.cost, r.full = nil, 0, 0, false
 	r.call.server.metrics.Read(len(answer.Records))
 	return answer
+}
+
+// partitions returns the field of that name. The log may have grown since the call began.
+func (r *reading) partitions() *uint32 {
+	if now, err := r.call.server.config.Engine.Log(r.log.Name); err == nil && now.ID == r.log.ID {
+		return severalPartitions(now)
+	}
+	return severalPartitions(r.log)
 }
 
 // await fills the answer until it is full, has a record and minBytes, or until timeout. If memory is
@@ -191,13 +199,21 @@ func (a api) readable(ctx context.Context, name string, n uint32, level pb.Consi
 	case err != nil:
 	case pb.Consistency_name[int32(level)] == "":
 		err = reason.New(reason.Invalid, "unknown consistency %d", level)
-	case level == pb.Consistency_CONSISTENCY_LINEARIZABLE:
+	case level != pb.Consistency_CONSISTENCY_STALE:
 		err = p.ReadBarrier(ctx)
-		if err == nil && !i.uncommitted {
+		if err == nil && level == pb.Consistency_CONSISTENCY_LINEARIZABLE && !i.uncommitted {
 			err = awaitStable(ctx, log.Name, p)
 		}
 	}
 	return log, p, err
+}
+
+// severalPartitions returns the number of a log's partitions, or nil if it has only one.
+func severalPartitions(log *engine.Log) *uint32 {
+	if n := log.Config.GetPartitions(); n > 1 {
+		return new(n)
+	}
+	return nil
 }
 
 func (a api) Read(ctx context.Context, req *pb.ReadRequest) (*pb.ReadResponse, error) {
@@ -216,7 +232,7 @@ func (a api) read(ctx context.Context, req *pb.ReadRequest, stopAt uint64) (*pb.
 	if wait > maxWait {
 		return nil, reason.New(reason.Invalid, "the read would wait %v, and the limit is %v", wait, maxWait)
 	}
-	r := &reading{call: c, logID: log.ID, largeBatches: log.Config.MaxRecordBytes > entry.MaxPayload, partition: p, stopAt: stopAt, maxBytes: maxBytes(req.MaxBytes), maxRecords: req.MaxRecords, isolation: i}
+	r := &reading{call: c, log: log, largeBatches: log.Config.MaxRecordBytes > entry.MaxPayload, partition: p, stopAt: stopAt, maxBytes: maxBytes(req.MaxBytes), maxRecords: req.MaxRecords, isolation: i}
 	cursor, err := search(c, log, func() (engine.Cursor, error) { return p.Cursor(req.Offset) })
 	if err != nil {
 		return nil, err
@@ -250,11 +266,11 @@ func (a api) Tail(ctx context.Context, req *pb.TailRequest, stream rpc.LogServic
 // the tail holds that one answer, and reads nothing.
 func (a api) tail(ctx context.Context, req *pb.TailRequest, send func(*pb.ReadResponse) error) error {
 	c := callOf(ctx)
-	log, p, err := a.partition(c, auth.Read, req.Log, req.Partition)
+	log, p, err := a.readable(ctx, req.Log, req.Partition, req.Consistency, isolation{req.ReadUncommitted})
 	if err != nil {
 		return err
 	}
-	r := &reading{call: c, logID: log.ID, largeBatches: log.Config.MaxRecordBytes > entry.MaxPayload, partition: p, stopAt: math.MaxUint64, maxBytes: maxBytes(req.MaxBytes)}
+	r := &reading{call: c, log: log, largeBatches: log.Config.MaxRecordBytes > entry.MaxPayload, partition: p, stopAt: math.MaxUint64, maxBytes: maxBytes(req.MaxBytes)}
 	r.uncommitted = req.ReadUncommitted
 	cursor, err := search(c, log, func() (engine.Cursor, error) { return startOfTail(expand.With(ctx, &c.out), p, req) })
 	if err != nil {
@@ -325,7 +341,7 @@ func (a api) GetOffsets(ctx context.Context, req *pb.GetOffsetsRequest) (*pb.Get
 	if err != nil {
 		return nil, err
 	}
-	answer := new(pb.GetOffsetsResponse)
+	answer := &pb.GetOffsetsResponse{Partitions: severalPartitions(log)}
 	if req.TimestampMs != nil {
 		c := callOf(ctx)
 		offset, err := search(c, log, func() (uint64, error) { return p.FindTime(expand.With(ctx, &c.out), *req.TimestampMs) })

@@ -43,7 +43,9 @@ func (s *Server) mountRPC() {
 	}
 	connecthttp.Mount(rpcMux{s.mux}, methods,
 		connecthttp.WithCodecs(newBinaryCodec(), newJSONCodec()),
-		connecthttp.WithReadMaxBytes(maxRequest),
+		connecthttp.WithConditionalOptions(func(spec connect.Spec) []connecthttp.Option {
+			return []connecthttp.Option{connecthttp.WithReadMaxBytes(requestLimit(spec.Procedure))}
+		}),
 		connecthttp.WithCompressors(newGzip(s.requests.Limit)),
 		connecthttp.WithCompressMinBytes(math.MaxInt32), // many clients accept gzip unasked, and it would cost more than the read
 	)
@@ -95,7 +97,7 @@ func (s checkedStream) Receive(message any) error {
 	case reason.Of(err) != reason.None, errors.Is(err, io.EOF), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return err
 	case connect.CodeOf(err) == connect.CodeResourceExhausted:
-		return errRequestTooLarge()
+		return errAbove(requestLimit(s.call.request.URL.Path))
 	}
 	if e, ok := errors.AsType[*connect.Error](err); ok {
 		err = errors.New(e.Message())

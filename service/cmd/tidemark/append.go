@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ import (
 
 const (
 	batchBytes = 2 << 20
-	maxLine    = 6 * entry.MaxPayload // JSON may need six bytes for one of a value
+	maxLine    = 6*entry.MaxKafkaExpanded + 32*entry.MaxItems // JSON may need six bytes for one of a value
 
 	// answerGrace is how long an interrupted append waits for the answer to its last batch.
 	answerGrace = 5 * time.Second
@@ -32,13 +33,14 @@ const (
 type appendCommand struct {
 	Values []verbatim `arg:"" optional:"" name:"value" help:"One record each. All are appended, or none."`
 
-	partitionFlags
-	File     string    `short:"f" placeholder:"FILE" predictor:"file" help:"Append one record for each line of this file; - is stdin."`
-	Key      *verbatim `short:"k" placeholder:"KEY" help:"The key of each record that has none."`
-	Records  bool      `help:"Each value or line is a whole record in JSON, as \"read --json\" prints it."`
-	Raw      bool      `help:"Keep the exact bytes of each line of --file, also a byte-order mark and a CR."`
-	Expect   *uint64   `placeholder:"OFFSET" help:"Append only if the first record gets this offset, and only while nobody else appends."`
-	Producer string    `placeholder:"NAME" help:"Write under this name. That ends all earlier writers with the name."`
+	logFlag
+	Partition *uint32   `short:"p" placeholder:"N" help:"The partition of all records. If the log has several, a record with a key needs it. The default is 0."`
+	File      string    `short:"f" placeholder:"FILE" predictor:"file" help:"Append one record for each line of this file; - is stdin."`
+	Key       *verbatim `short:"k" placeholder:"KEY" help:"The key of each record that has none."`
+	Records   bool      `help:"Each value or line is a whole record in JSON, as \"read --json\" prints it."`
+	Raw       bool      `help:"Keep the exact bytes of each line of --file, also a byte-order mark and a CR."`
+	Expect    *uint64   `placeholder:"OFFSET" help:"Append only if the first record gets this offset, and only while nobody else appends."`
+	Producer  string    `placeholder:"NAME" help:"Write under this name. That ends all earlier writers with the name."`
 	remote
 }
 
@@ -46,6 +48,8 @@ func (*appendCommand) Help() string {
 	return `It returns when the records are durable. With --file it stops at the first error, and says which lines are in the log. Those are always the first lines of the file, without a gap.
 
 --file drops a byte-order mark, and turns UTF-16 into UTF-8. If all lines end in CRLF, it drops the CR. It reports each of these on stderr. In a pipe, the first lines decide: if they end in CRLF, a later line without CR is an error. See "tidemark help input".
+
+With --records and without --partition, a record goes to the partition in its field "partition". A record with an "offset" is a copy, and may be as large as that of a Kafka producer.
 
 With --records, it warns once if a timestamp_ms looks like seconds. With --json, a warning goes to stderr as {"warning": ...}.
 
@@ -72,6 +76,7 @@ type receipt struct {
 	LastOffset  *uint64 `json:"last_offset,omitempty"`
 	Lines       uint64  `json:"lines,omitempty"`         // of the file that are done
 	Unknown     uint64  `json:"unknown_lines,omitempty"` // after those, that may be in the log
+	Partitions  int     `json:"partitions,omitempty"`    // if they are several; there are no offsets then
 }
 
 func (c *appendCommand) Run(t *tool) error {
@@ -82,7 +87,7 @@ func (c *appendCommand) Run(t *tool) error {
 		ctx, cancel := context.WithCancel(context.WithoutCancel(t.ctx))
 		defer cancel()
 		defer context.AfterFunc(t.ctx, func() { time.AfterFunc(answerGrace, cancel) })()
-		a := &appender{ctx: ctx, log: c.of(server), expect: c.Expect, warn: t.warn}
+		a := &appender{ctx: ctx, log: server.Log(c.Log), expect: c.Expect, warn: t.warn}
 		var err error
 		if c.File != "" {
 			err = c.appendFile(t, a)
@@ -90,14 +95,18 @@ func (c *appendCommand) Run(t *tool) error {
 			return err
 		}
 		if err == nil || t.json || a.Count > 0 {
-			t.put(a.receipt, "%s", c.describe(a.receipt)) // run reports an error of the output
+			t.put(a.receipt, "%s", c.describe(a)) // run reports an error of the output
 		}
 		return err
 	})
 }
 
-func (c *appendCommand) describe(r receipt) string {
-	text := fmt.Sprintf("Appended %s to %s", count(r.Count, "record"), c.partitionFlags)
+func (c *appendCommand) describe(a *appender) string {
+	r := a.receipt
+	if r.Partitions > 1 {
+		return fmt.Sprintf("Appended %s to %d partitions of %s.", count(r.Count, "record"), r.Partitions, c.Log)
+	}
+	text := fmt.Sprintf("Appended %s to %s", count(r.Count, "record"), nameOf(c.Log, cmp.Or(a.last, c.Partition)))
 	if r.Count == 0 {
 		return text + "."
 	}
@@ -108,28 +117,32 @@ func (c *appendCommand) describe(r receipt) string {
 	return text + "."
 }
 
-func (c *appendCommand) record(data []byte) (r *client.Record, err error) {
+func (c *appendCommand) record(data []byte) (r plain.Listed, err error) {
 	if !c.Records {
-		r = &client.Record{Value: append([]byte{}, data...)}
-	} else if r, err = plain.ParseRecord(data); err != nil {
-		return nil, err
+		r.Record = &client.Record{Value: append([]byte{}, data...)}
+	} else if r, err = plain.ParseListed(data); err != nil {
+		return r, err
 	}
-	if r.Key == nil && c.Key != nil {
-		r.Key = []byte(*c.Key)
+	if r.Record.Key == nil && c.Key != nil {
+		r.Record.Key = []byte(*c.Key)
 	}
+	r.Partition = cmp.Or(c.Partition, r.Partition)
 	return r, nil
 }
 
 func (c *appendCommand) appendValues(a *appender) error {
-	var records []*client.Record
+	var batch []line
 	for i, value := range c.Values {
 		r, err := c.record([]byte(value))
 		if err != nil {
 			return fmt.Errorf("value %d: %w", i+1, err)
 		}
-		records = append(records, r)
+		batch = append(batch, line{Listed: r})
+		if !batch[0].sharesPartition(batch[i]) {
+			return fmt.Errorf("value %d is for another partition than value 1, and only one partition can take all or none: use --file", i+1)
+		}
 	}
-	return a.append(records)
+	return a.append(batch)
 }
 
 // appendFile is a pipeline: it reads and gathers the next batch while the server stores one. It has
@@ -182,10 +195,17 @@ func (c *appendCommand) appendFile(t *tool, a *appender) error {
 
 // line is a record of the input.
 type line struct {
-	record *client.Record
+	plain.Listed
 	number uint64   // from 1 on
 	end    int64    // the bytes that were read from the input by then
 	notes  []string // for the user, on the form of the text
+}
+
+func (l line) sharesPartition(other line) bool {
+	if l.Partition == nil || other.Partition == nil {
+		return l.Partition == other.Partition
+	}
+	return *l.Partition == *other.Partition
 }
 
 // countingReader counts the bytes that it reads.
@@ -222,7 +242,7 @@ func (c *appendCommand) scan(ctx context.Context, input io.Reader, lines chan<- 
 		case c.Records && len(bytes.TrimSpace(data)) == 0:
 			continue
 		}
-		if l.record, err = c.record(data); err != nil {
+		if l.Listed, err = c.record(data); err != nil {
 			return fmt.Errorf("line %d: %w", l.number, err)
 		}
 		l.end = counted.n
@@ -235,7 +255,7 @@ func (c *appendCommand) scan(ctx context.Context, input io.Reader, lines chan<- 
 	}
 }
 
-// gather joins the lines that arrive while the receiver of batches is busy. It closes batches after
+// gather joins the lines for one partition that arrive while the receiver of batches is busy. It closes batches after
 // the last line, or when ctx ends.
 func gather(ctx context.Context, lines <-chan line, batches chan<- []line) {
 	defer close(batches)
@@ -254,8 +274,8 @@ func gather(ctx context.Context, lines <-chan line, batches chan<- []line) {
 				lines = nil
 				continue
 			}
-			lineSize, lineItems := proto.Size(l.record), 1+len(l.record.Headers)
-			if len(batch) > 0 && (size+lineSize > batchBytes || items+lineItems > entry.MaxItems) {
+			lineSize, lineItems := proto.Size(l.Record), 1+len(l.Record.Headers)
+			if len(batch) > 0 && (size+lineSize > batchBytes || items+lineItems > entry.MaxItems || !l.sharesPartition(batch[0])) {
 				select {
 				case batches <- batch:
 					batch, size, items = nil, 0, 0
@@ -278,33 +298,66 @@ type appender struct {
 	most   int     // lines in a batch, once a proxy has refused a larger one
 	receipt
 
+	used map[uint32]bool // the partitions that have got records
+	last *uint32         // the partition of the last batch
+
 	warn   func(text string)
 	warned bool // of a timestamp in seconds
 }
 
-func (a *appender) append(records []*client.Record) (err error) {
-	var offset uint64
-	if a.expect == nil {
-		offset, err = a.log.Append(a.ctx, records...)
-	} else {
-		offset, err = *a.expect, a.log.AppendAt(a.ctx, *a.expect, records...)
+// append appends lines for one partition, all or none.
+func (a *appender) append(batch []line) error {
+	partition := batch[0].Partition
+	n := *cmp.Or(partition, new(uint32))
+	if a.expect != nil && len(a.used) > 0 && !a.used[n] {
+		return reason.New(reason.Invalid, "--expect is for one partition, and line %d is for another", batch[0].number)
 	}
-	if err != nil {
+	records := make([]*client.Record, len(batch))
+	for i, l := range batch {
+		records[i] = l.Record
+	}
+	log := partitionOf(a.log, partition)
+	offset, err := a.send(log, records)
+	if reason.Of(err) == reason.TooLarge && len(batch) == 1 && batch[0].IsCopy {
+		offset, err = log.AppendCopy(a.ctx, a.expect, records[0])
+	}
+	if reason.Of(err) == reason.NoSuchLog && batch[0].IsCopy && n > 0 {
+		return advise(err, "Give the log as many partitions as the old one has, with \"tidemark logs update --partitions\". Or put all records into one, with --partition.")
+	} else if err != nil {
 		return err
 	}
 	if warning := plain.SecondsWarning(records...); warning != "" && !a.warned {
 		a.warn(warning)
 		a.warned = true
 	}
-	next := offset + uint64(len(records))
-	if a.FirstOffset == nil {
+	a.note(n, offset, uint64(len(records)))
+	return nil
+}
+
+func (a *appender) send(log *client.Log, records []*client.Record) (offset uint64, err error) {
+	if a.expect == nil {
+		return log.Append(a.ctx, records...)
+	}
+	return *a.expect, log.AppendAt(a.ctx, *a.expect, records...)
+}
+
+// note adds so many records from an offset on to the receipt.
+func (a *appender) note(partition uint32, offset, records uint64) {
+	if a.used == nil {
+		a.used = map[uint32]bool{}
 		a.FirstOffset = &offset
 	}
+	a.used[partition] = true
+	a.last = &partition
+	a.Count += records
+	a.LastOffset = new(offset + records - 1)
 	if a.expect != nil {
-		a.expect = &next
+		a.expect = new(offset + records)
 	}
-	a.Count, a.LastOffset = a.Count+uint64(len(records)), new(next-1)
-	return nil
+	if len(a.used) > 1 {
+		a.Partitions = len(a.used)
+		a.FirstOffset, a.LastOffset = nil, nil
+	}
 }
 
 // appendLines appends a batch. If a line is too large, it appends the lines before that one.
@@ -317,11 +370,7 @@ func (a *appender) appendLines(batch []line) error {
 		}
 		batch = batch[n:]
 	}
-	records := make([]*client.Record, len(batch))
-	for i, l := range batch {
-		records[i] = l.record
-	}
-	err := a.append(records)
+	err := a.append(batch)
 	switch info := reason.InfoOf(err); {
 	case err == nil:
 		a.Lines = batch[len(batch)-1].number
@@ -333,19 +382,30 @@ func (a *appender) appendLines(batch []line) error {
 			return a.appendLines(batch)
 		}
 	case info.GetReason() == reason.TooLarge:
-		i := slices.IndexFunc(records, func(r *client.Record) bool { return uint64(entry.RecordSize(r)) > info.Expected })
-		if i < 0 || len(records[i].Headers) >= entry.MaxItems {
+		i := slices.IndexFunc(batch, func(l line) bool { return uint64(entry.RecordSize(l.Record)) > info.Expected })
+		if i < 0 || len(batch[i].Record.Headers) >= entry.MaxItems {
 			return err
-		} else if i > 0 {
-			if err := a.appendLines(batch[:i]); err != nil {
-				return err
-			}
+		} else if len(batch) > 1 {
+			return a.appendAround(batch, i)
 		}
-		size := uint64(entry.RecordSize(records[i]))
+		size := uint64(entry.RecordSize(batch[0].Record))
 		return reason.New(reason.TooLarge, "the record in line %d has %d bytes, and the limit is %d",
-			batch[i].number, size, info.Expected).WithExpected(info.Expected, size)
+			batch[0].number, size, info.Expected).WithExpected(info.Expected, size)
 	}
 	return err
+}
+
+// appendAround appends the lines before batch[i], that line alone, and the rest.
+func (a *appender) appendAround(batch []line, i int) error {
+	for _, part := range [][]line{batch[:i], batch[i : i+1], batch[i+1:]} {
+		if len(part) == 0 {
+			continue
+		}
+		if err := a.appendLines(part); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // explain adds to an error which lines are in the log.

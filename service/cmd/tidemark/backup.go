@@ -239,7 +239,7 @@ func (c *restoreCommand) describe(t *tool, r engine.Restored) string {
 		text += fmt.Sprintf("\nIn %s, records may be MISSING:\n", count(uint64(len(r.Short)), "partition"))
 	}
 	for _, s := range r.Short[:min(len(r.Short), maxListed)] {
-		text += fmt.Sprintf("  Log %v ends before offset %d: %s.\n", partitionFlags{s.Log, s.Partition}, s.Next, s.Why)
+		text += fmt.Sprintf("  Log %v ends before offset %d: %s.\n", partitionName{s.Log, s.Partition}, s.Next, s.Why)
 	}
 	if more := len(r.Short) - maxListed; more > 0 {
 		text += fmt.Sprintf("  And %d more. With --json, a restore lists all.\n", more)

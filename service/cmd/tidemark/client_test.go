@@ -170,7 +170,7 @@ func FuzzScan(f *testing.F) {
 		lines := make(chan line, len(input))
 		require.NoError(t, (&appendCommand{Raw: true}).scan(t.Context(), strings.NewReader(input), lines))
 		for want := range strings.Lines(input) {
-			require.Equal(t, strings.TrimSuffix(want, "\n"), string((<-lines).record.Value))
+			require.Equal(t, strings.TrimSuffix(want, "\n"), string((<-lines).Record.Value))
 		}
 		require.Empty(t, lines)
 	})

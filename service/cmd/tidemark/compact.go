@@ -55,7 +55,7 @@ func (c *compactCommand) Run(t *tool) error {
 func describeDropped(log *client.LogInfo) (text string) {
 	for _, p := range log.Partitions {
 		for _, lost := range p.Compaction.GetDropped() {
-			text += fmt.Sprintf("\nLog %s: gave up %s.", partitionFlags{log.Log, p.Partition}, span("offset", lost.From, lost.Before-lost.From))
+			text += fmt.Sprintf("\nLog %s: gave up %s.", partitionName{log.Log, p.Partition}, span("offset", lost.From, lost.Before-lost.From))
 		}
 	}
 	if text == "" {
@@ -65,7 +65,7 @@ func describeDropped(log *client.LogInfo) (text string) {
 }
 
 func isUncompacted(t *tool, server *client.Client, name string) bool {
-	log, err := findLog(t.ctx, server, name)
+	log, err := server.Log(name).Stale().Info(t.ctx)
 	return err == nil && !log.Config.GetCompact()
 }
 

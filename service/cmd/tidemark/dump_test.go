@@ -29,7 +29,7 @@ func TestDumpNamesCodecAndCompression(t *testing.T) {
 		for want, json := range map[string]bool{c.text: false, c.json: true} {
 			var out strings.Builder
 			tool := &tool{out: bufio.NewWriter(&out), json: json}
-			require.NoError(t, tool.putEntry(1, entry.Entry{Header: c.header, Payload: c.payload}))
+			require.NoError(t, tool.putEntry(nil, 1, entry.Entry{Header: c.header, Payload: c.payload}))
 			require.NoError(t, tool.out.Flush())
 			require.Contains(t, out.String(), want)
 		}

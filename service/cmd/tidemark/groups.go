@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -157,7 +156,7 @@ type resetGroupCommand struct {
 func (*resetGroupCommand) Help() string {
 	return "It changes all the offsets or none. It creates the group if there is none. Stop the group's consumers first. " +
 		"The server refuses a group with members. A consumer that is not a member would overwrite the offsets with its next commit.\n\n" +
-		"--to takes a number as an offset. But 13 digits are milliseconds since 1970 if they are more than twice the end of the partition. " +
+		"--to takes a number as an offset, which needs --partition if the log has several. But 13 digits are milliseconds since 1970 if they are more than twice the end of the partition. " +
 		"If a transaction is open, \"latest\" is its first record, so the group misses none of it."
 }
 
@@ -214,13 +213,14 @@ func (c *resetGroupCommand) Run(t *tool) error {
 
 // plan returns the moves for g, which is nil if the group does not exist.
 func (c *resetGroupCommand) plan(ctx context.Context, server *client.Client, g *client.GroupInfo) (moves []move, err error) {
-	partitions, err := c.partitions(ctx, server)
+	log := server.Log(c.Log)
+	partitions, err := scopeFlags{Partition: c.Partition}.find(ctx, log)
 	if err != nil {
 		return nil, err
 	}
 	for _, n := range partitions {
 		m := move{Group: c.Name, Log: c.Log, Partition: n, DryRun: c.DryRun}
-		if m.New, err = c.To.offsetIn(ctx, server, partitionFlags{c.Log, n}); err != nil {
+		if m.New, err = c.To.offsetIn(ctx, log.Partition(n), partitionName{c.Log, n}, len(partitions)); err != nil {
 			return nil, err
 		}
 		for _, p := range g.GetPartitions() {
@@ -231,19 +231,6 @@ func (c *resetGroupCommand) plan(ctx context.Context, server *client.Client, g *
 		moves = append(moves, m)
 	}
 	return moves, nil
-}
-
-func (c *resetGroupCommand) partitions(ctx context.Context, server *client.Client) (numbers []uint32, err error) {
-	if c.Log == "" { // it would mean the default log
-		return nil, errors.New("--log: want the name of a log")
-	} else if c.Partition != nil {
-		return []uint32{*c.Partition}, nil
-	}
-	log, err := findLog(ctx, server, c.Log)
-	for _, p := range log.GetPartitions() {
-		numbers = append(numbers, p.Partition)
-	}
-	return numbers, err
 }
 
 // destination is "earliest", "latest", an offset or a moment.
@@ -267,11 +254,12 @@ func (d *destination) UnmarshalText(text []byte) error {
 	return nil
 }
 
-func (d destination) offsetIn(ctx context.Context, server *client.Client, p partitionFlags) (uint64, error) {
+// offsetIn returns the new offset in one of so many partitions that the command resets.
+func (d destination) offsetIn(ctx context.Context, log *client.Log, p partitionName, partitions int) (uint64, error) {
 	if d.moment != nil {
-		return p.of(server).OffsetAt(ctx, d.moment.time)
+		return log.OffsetAt(ctx, d.moment.time)
 	}
-	o, err := p.of(server).Offsets(ctx)
+	o, err := log.Offsets(ctx)
 	end := max(o.GetHighWatermark(), o.GetDurableEnd()) // a reader of uncommitted records gets that far
 	switch {
 	case err != nil:
@@ -280,11 +268,15 @@ func (d destination) offsetIn(ctx context.Context, server *client.Client, p part
 		return o.StartOffset, nil
 	case d.word == "latest":
 		return o.HighWatermark, nil
-	case o.StartOffset <= d.offset && d.offset <= end:
-		return d.offset, nil
 	}
 	if at, err := human.Time(fmt.Sprint(d.offset)); err == nil && end < d.offset/2 { // far from any offset
-		return p.of(server).OffsetAt(ctx, at)
+		return log.OffsetAt(ctx, at)
+	}
+	if partitions > 1 {
+		return 0, needsPartition("an offset in --to", p.log, partitions)
+	}
+	if o.StartOffset <= d.offset && d.offset <= end {
+		return d.offset, nil
 	}
 	e := reason.New(reason.BeyondEnd, "log %s: got offset %d, want one from %d to %d", p, d.offset, o.StartOffset, end)
 	if e.Info.StartOffset, e.Info.HighWatermark = o.StartOffset, end; d.offset < o.StartOffset {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/engine"
-	"github.com/tidemark/tidemark/service/reason"
 )
 
 type logsCommand struct {
@@ -216,14 +214,6 @@ type logName struct {
 	Name string `arg:"" help:"The name of the log."`
 }
 
-// Validate refuses the empty name, as the server does. Kong calls it.
-func (n logName) Validate() error {
-	if n.Name == "" {
-		return errors.New("want the name of a log")
-	}
-	return nil
-}
-
 type createCommand struct {
 	logName
 	logFlags
@@ -264,7 +254,7 @@ func (c *updateCommand) Run(t *tool) error {
 		return errors.New("logs update: give a setting to change, such as --retention 7d")
 	}
 	return c.call(func(server *client.Client) error {
-		old, err := findLog(t.ctx, server, c.Name)
+		old, err := server.Log(c.Name).Info(t.ctx)
 		if err != nil {
 			return err
 		}
@@ -286,18 +276,6 @@ func (c *updateCommand) Run(t *tool) error {
 		}
 		return t.putLog("Updated", log, note)
 	})
-}
-
-func findLog(ctx context.Context, server *client.Client, name string) (*client.LogInfo, error) {
-	logs, err := server.ListLogs(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	i := slices.IndexFunc(logs, func(log *client.LogInfo) bool { return log.Log == name })
-	if i < 0 {
-		return nil, reason.New(reason.NoSuchLog, "there is no log %s, or you have no right to it", name)
-	}
-	return logs[i], nil
 }
 
 type deleteCommand struct {

@@ -36,14 +36,29 @@ func (t *tool) put(value any, format string, args ...any) error {
 	return err
 }
 
-// putJSON prints one line. It also escapes the control characters that JSON allows in a string.
-func putJSON(w io.Writer, value any) (err error) {
-	var data []byte
+// putJSON prints one line.
+func putJSON(w io.Writer, value any) error {
 	if message, ok := value.(proto.Message); ok {
-		data = plain.Marshal(message)
-	} else if data, err = json.Marshal(value); err != nil {
+		return putLine(w, plain.Marshal(message))
+	}
+	data, err := json.Marshal(value)
+	if err != nil {
 		return err
 	}
+	return putLine(w, data)
+}
+
+// putLabelled prints a record or offsets as JSON. Unless partition is nil, it is the first field.
+func putLabelled(w io.Writer, partition *uint32, m proto.Message) error {
+	data := plain.Marshal(m)
+	if partition != nil {
+		data = fmt.Appendf(nil, `{"partition":%d,%s`, *partition, data[1:])
+	}
+	return putLine(w, data)
+}
+
+// putLine prints JSON. It also escapes the control characters that JSON allows in a string.
+func putLine(w io.Writer, data []byte) error {
 	line := make([]byte, 0, len(data)+1)
 	for _, r := range string(data) {
 		if unicode.IsGraphic(r) {
@@ -54,7 +69,7 @@ func putJSON(w io.Writer, value any) (err error) {
 			line = fmt.Appendf(line, `\u%04x`, unit)
 		}
 	}
-	_, err = w.Write(append(line, '\n'))
+	_, err := w.Write(append(line, '\n'))
 	return err
 }
 
@@ -108,15 +123,19 @@ type recordFormat struct {
 	Values bool `help:"Print only the values, one a line. They are unchanged, unless the output is a terminal."`
 }
 
-// printer returns a function that prints one record.
-func (f recordFormat) printer(t *tool) func(*pb.Record) error {
+// printer returns a function that prints one record, with its partition unless that is nil.
+func (f recordFormat) printer(t *tool, partition *uint32) func(*pb.Record) error {
+	prefix := ""
+	if partition != nil {
+		prefix = fmt.Sprint(*partition, "@")
+	}
 	raw := !isTerminal(t.stdout)
 	return func(r *pb.Record) (err error) {
 		switch {
 		case t.json:
-			return putJSON(t.out, r)
+			return putLabelled(t.out, partition, r)
 		case !f.Values:
-			_, err = fmt.Fprintln(t.out, describeRecord(r))
+			_, err = fmt.Fprintln(t.out, prefix+describeRecord(r))
 		case raw || len(r.Value) == 0:
 			t.out.Write(r.Value)
 			err = t.out.WriteByte('\n')

@@ -69,7 +69,7 @@ func TestSIGTERMUnderLoadLosesNoAcknowledgedAppend(t *testing.T) {
 			defer ready()
 			for i := 0; ; i++ {
 				value := fmt.Sprint(w, "-", i)
-				offset, err := c.Log("").Append(t.Context(), &client.Record{Value: []byte(value)})
+				offset, err := c.Log("default").Append(t.Context(), &client.Record{Value: []byte(value)})
 				if err != nil {
 					return
 				}

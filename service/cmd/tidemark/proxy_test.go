@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/internal/plain"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 )
 
@@ -19,9 +20,9 @@ func TestAppendFitsItsBatchesToTheLimitOfAProxy(t *testing.T) {
 	defer c.Close()
 	var batch []line
 	for n := uint64(1); n <= 200; n++ {
-		batch = append(batch, line{record: &client.Record{Value: fmt.Append(nil, n)}, number: n})
+		batch = append(batch, line{Listed: plain.Listed{Record: &client.Record{Value: fmt.Append(nil, n)}}, number: n})
 	}
-	a := &appender{ctx: t.Context(), log: c.Log("")}
+	a := &appender{ctx: t.Context(), log: c.Log("default")}
 	require.NoError(t, a.appendLines(batch))
 	require.EqualValues(t, 200, a.Lines)
 	require.Equal(t, numbers(200), tidemark("read", "--values", "-s", s.Addr).ok(t))

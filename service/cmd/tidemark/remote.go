@@ -26,21 +26,6 @@ type remote struct {
 	RetryFor   time.Duration `group:"Server" env:"TIDEMARK_RETRY_FOR" default:"30s" help:"How long to retry after the connection breaks; 0 for not at all."`
 }
 
-// partitionFlags choose one partition.
-type partitionFlags struct {
-	Log       string `short:"l" env:"TIDEMARK_LOG" default:"default" help:"The log."`
-	Partition uint32 `short:"p" default:"0" help:"The partition of the log."`
-}
-
-func (p partitionFlags) of(c *client.Client) *client.Log { return c.Log(p.Log).Partition(p.Partition) }
-
-func (p partitionFlags) String() string {
-	if p.Partition == 0 {
-		return p.Log
-	}
-	return fmt.Sprintf("%s, partition %d", p.Log, p.Partition)
-}
-
 const adviceOnDamage = "Run \"tidemark verify DIR\" on the server's data directory. It says what is affected, and what to do."
 
 // call runs do with a client of the server.
@@ -68,6 +53,8 @@ func (r *remote) callAs(producer string, do func(*client.Client) error) (err err
 	err = do(c)
 	_, untrusted := errors.AsType[x509.UnknownAuthorityError](err)
 	switch {
+	case errors.Is(err, client.ErrSeveralPartitions):
+		return advise(err, adviceOnPartition)
 	case untrusted:
 		return advise(err, "Name the CA of the server's certificate with --ca.")
 	case errors.Is(err, client.ErrUnreachable):

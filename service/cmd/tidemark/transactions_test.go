@@ -106,7 +106,7 @@ func TestTheClientEndsAtEachOffsetOfALogWithTransactions(t *testing.T) {
 	c, err := client.New(s.URL, nil)
 	require.NoError(t, err)
 	defer c.Close()
-	for log, offsets := range map[*client.Log][]uint64{c.Log(""): {0, 6}, c.Log("").Uncommitted().Partition(0): {0, 2, 3, 5, 6}} {
+	for log, offsets := range map[*client.Log][]uint64{c.Log("default"): {0, 6}, c.Log("default").Uncommitted().Partition(0): {0, 2, 3, 5, 6}} {
 		for from := range uint64(9) {
 			for stop := from; stop <= 8; stop++ {
 				var got, want []uint64
@@ -208,21 +208,22 @@ func TestLastBeginsAtTheOldestRecordIfATrimPassesItsStart(t *testing.T) {
 	defer server.Close()
 	log := server.Log("default")
 	tidemark("append", "one", "two", "three", "four").ok(t)
-	last := selection{Last: new(uint64(3)), Limit: new(uint64(2))}
+	last := selection{Last: new(uint64(3))}
 	start, err := last.start(t.Context(), log, client.Earliest())
 	require.NoError(t, err)
 	tidemark("trim", "--before=2").ok(t)
 
-	var values []string
-	collect := func(r *client.Record) error {
-		values = append(values, string(r.Value))
-		return nil
+	first := func(s selection) (*client.Record, error) {
+		for r, err := range s.records(t.Context(), log, start, nil) {
+			return r, err
+		}
+		return nil, nil
 	}
-	require.NoError(t, last.each(&tool{ctx: t.Context()}, log, start, nil, collect))
-	require.Equal(t, []string{"three", "four"}, values)
-
-	from := selection{From: &place{start: start}}
-	require.Equal(t, reason.Trimmed, reason.Of(from.each(&tool{ctx: t.Context()}, log, start, nil, collect)), "--from skips nothing")
+	r, err := first(last)
+	require.NoError(t, err)
+	require.Equal(t, "three", string(r.Value))
+	_, err = first(selection{From: &place{start: start}})
+	require.Equal(t, reason.Trimmed, reason.Of(err), "--from skips nothing")
 }
 
 // newTable creates the compacted log "table", and returns a transactional producer for it.

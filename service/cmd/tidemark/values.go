@@ -101,13 +101,17 @@ func (s *space) UnmarshalText(text []byte) (err error) {
 }
 
 // place is an offset, or "earliest".
-type place struct{ start client.Start }
+type place struct {
+	start    client.Start
+	isOffset bool
+}
 
 func (p *place) UnmarshalText(text []byte) error {
 	if string(text) == "earliest" {
 		p.start = client.Earliest()
 	} else if offset, err := human.Uint(string(text), math.MaxInt64); err == nil {
 		p.start = client.From(offset)
+		p.isOffset = true
 	} else {
 		return fmt.Errorf(`%w, as an offset, or "earliest"`, err)
 	}

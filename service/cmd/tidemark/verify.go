@@ -3,17 +3,12 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/schollz/progressbar/v3"
 
 	"github.com/tidemark/tidemark/service/engine"
-	"github.com/tidemark/tidemark/service/entry"
-	"github.com/tidemark/tidemark/service/internal/outcome"
-	"github.com/tidemark/tidemark/wal"
 )
 
 // dataArgument names the directory of the commands that need no server.
@@ -200,7 +195,7 @@ func (d dataArgument) describeFindings(r engine.Report, alike ...engine.Report) 
 	if len(r.Findings) == 0 {
 		return ""
 	}
-	name, partition := "Log "+partitionFlags{r.Log, uint32(r.Partition)}.String(), fmt.Sprint(r.Partition)
+	name, partition := "Log "+partitionName{r.Log, uint32(r.Partition)}.String(), fmt.Sprint(r.Partition)
 	if r.Log == "" {
 		name = "The meta log"
 	} else if len(alike) > 0 {
@@ -233,7 +228,7 @@ func (d dataArgument) describeFindings(r engine.Report, alike ...engine.Report) 
 			fmt.Sprintf("    tidemark dump %s --log %s --partition %s --generation %d --json > saved.json\n    %s\n",
 				d.arguments(r), quote(r.Log), partition, r.Generation, loadSaved)
 	} else if r.Verdict == engine.Damaged || r.Member == "" && slices.ContainsFunc(r.Findings, hidesRecords) {
-		text += "  If it stays damaged, and you have no backup:\n    " + strings.Join(d.salvage(r, partition), "\n    ") + "\n"
+		text += "  If it stays damaged, and you have no backup:\n    " + strings.Join(d.salvage(r), "\n    ") + "\n"
 	}
 	return text + "\n"
 }
@@ -248,189 +243,25 @@ func describeUncommitted(r engine.Report) string {
 		return ""
 	}
 	return fmt.Sprintf("Log %s: this member's files do not show %s as committed (from LSN %d on).\n"+
-		"That is normal while it runs, and after a crash.\n\n", partitionFlags{r.Log, uint32(r.Partition)}, span("offset", u.Offset, r.Next-u.Offset), u.LSN)
+		"That is normal while it runs, and after a crash.\n\n", partitionName{r.Log, uint32(r.Partition)}, span("offset", u.Offset, r.Next-u.Offset), u.LSN)
 }
 
 const loadSaved = "tidemark append --log NEW --records -f saved.json"
 
 // salvage returns the steps that keep all readable records of a damaged log. They copy them to a new
 // log, so that no offset of the old one gets another record.
-func (d dataArgument) salvage(r engine.Report, partition string) []string {
+func (d dataArgument) salvage(r engine.Report) []string {
 	if r.Log == "" {
 		return []string{
-			"Start a server on a new directory. Then copy each row of the table to a log of its own, as for partition 0 of #1:",
-			fmt.Sprintf("  tidemark dump %s --log '#1' --partition 0 --json > saved.json", d.arguments(r)), "  " + loadSaved,
+			"Start a server on a new directory. Then copy each log of the table to a new log with as many partitions, as for #1:",
+			fmt.Sprintf("  tidemark dump %s --log '#1' --json > saved.json", d.arguments(r)), "  " + loadSaved,
 		}
 	}
 	return []string{
 		"If the server still serves this log, read on after the damage, or trim past it.",
 		"A trim drops all earlier records. In a compacted log those are the current values of their keys.",
 		"A compacted log can give up only the damaged records: tidemark logs compact " + quote(r.Log) + " --drop-damaged",
-		"To keep all readable records, copy them to a new log, where they get new offsets:",
-		fmt.Sprintf("  tidemark dump %s --log %s --partition %s --json > saved.json", d.arguments(r), quote(r.Log), partition), "  " + loadSaved,
-		"Copy its other partitions too, before you delete the old log.",
+		"To keep all readable records, copy them to a new log with as many partitions. They get new offsets:",
+		fmt.Sprintf("  tidemark dump %s --log %s --json > saved.json", d.arguments(r), quote(r.Log)), "  " + loadSaved,
 	}
-}
-
-type dumpCommand struct {
-	dataArgument
-	partitionFlags
-	From    uint64 `placeholder:"OFFSET" help:"Skip the records before this offset."`
-	Entries bool   `help:"Print a line for each stored entry instead: a batch, a trim, the marker that ends a transaction, or an entry of raft."`
-
-	Uncommitted bool `help:"Also print the records of open and aborted transactions."`
-
-	Generation *uint64 `placeholder:"N" help:"Read another copy than the present one of a member: logs/ID/PARTITION.N, or logs/ID/PARTITION for 0."`
-	recordFormat
-}
-
-func (*dumpCommand) Help() string {
-	return "It needs no server, changes nothing, and works beside a running server. " +
-		"It skips damaged records, lists them on stderr, and has the exit codes of verify. " +
-		"On a member of a cluster, stderr also names the last records if they may not be committed. " +
-		"It leaves out open and aborted transactions, and those whose marker may be damaged. Stderr says if there are any. " +
-		"\"tidemark append --records\" reads the output of --json.\n\n" +
-		"--log '#ID' reads the log in logs/ID, even if the meta log does not list it. " +
-		"Use --generation as a last resort, if no member has a better copy.\n\n" +
-		"In place of the directory, it takes a file *.diverged or *.undecided, and prints its lines of JSON. An encrypted directory or file needs --keys."
-}
-
-func (c *dumpCommand) Run(t *tool) error {
-	codec, err := loadKeys(c.Keys)
-	if err != nil {
-		return err
-	} else if info, err := os.Stat(c.Dir); err == nil && !info.IsDir() && isSavedFile(c.Dir) {
-		return c.dumpDiverged(t, codec)
-	}
-	show := c.printer(t)
-	ledger := sync.OnceValues(func() (*outcome.Ledger, error) { return c.readLedger(t, codec) })
-	var leftOut uint64 // batches
-	report, err := c.pass(t, codec, func(start uint64, lsn wal.LSN, e entry.Entry) error {
-		if e.Base < c.From && e.Next() <= c.From {
-			return nil
-		}
-		if c.Entries {
-			return t.putEntry(lsn, e)
-		}
-		if !c.Uncommitted && e.Kind == entry.KindRecords && !outcome.IsSettled(e.Header) {
-			outcomes, err := ledger()
-			if err != nil {
-				return err
-			} else if outcomes.Of(e.Header) != outcome.Committed {
-				leftOut++
-				return nil
-			}
-		}
-		for r, err := range entry.RecordsFrom(e, max(start, c.From)) {
-			if err == nil {
-				err = show(r)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		return explainKeys(err)
-	}
-	t.out.Flush() // the findings come after the records
-	if leftOut > 0 {
-		t.warn(fmt.Sprintf("the output lacks %s of open or aborted transactions; --uncommitted prints them", count(leftOut, "append")))
-	}
-	text := c.describeFindings(report) + describeUncommitted(report) + describeNotes(report.Notes)
-	if t.json && text != "" {
-		putJSON(t.stderr, report)
-	} else {
-		fmt.Fprint(t.stderr, harmless(text))
-	}
-	return exitOf[report.Verdict]
-}
-
-// readLedger makes a pass of its own over the partition. Only a partition with transactions needs that.
-func (c *dumpCommand) readLedger(t *tool, codec *wal.Codec) (*outcome.Ledger, error) {
-	ledger := new(outcome.Ledger)
-	_, err := c.pass(t, codec, func(_ uint64, _ wal.LSN, e entry.Entry) error {
-		ledger.Note(e)
-		return nil
-	})
-	return ledger, err
-}
-
-// A visitor gets the entries of a partition, as in engine.Dump.
-type visitor = func(start uint64, lsn wal.LSN, e entry.Entry) error
-
-func (c *dumpCommand) pass(t *tool, codec *wal.Codec, visit visitor) (engine.Report, error) {
-	if c.Generation == nil {
-		return engine.DumpEncrypted(t.ctx, c.Dir, codec, c.Log, int(c.Partition), visit)
-	}
-	return engine.DumpGeneration(t.ctx, c.Dir, codec, c.Log, int(c.Partition), *c.Generation, visit)
-}
-
-// isSavedFile reports whether a name is that of a file in which a member has saved records.
-func isSavedFile(name string) bool {
-	return strings.HasSuffix(name, ".diverged") || strings.HasSuffix(name, ".undecided")
-}
-
-func (c *dumpCommand) dumpDiverged(t *tool, codec *wal.Codec) error {
-	file, err := os.Open(c.Dir)
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	return explainKeys(engine.DumpDiverged(t.out, file, codec))
-}
-
-func (t *tool) putEntry(lsn wal.LSN, e entry.Entry) error {
-	value := map[string]any{"lsn": lsn, "kind": e.Kind.String(), "time_ms": e.Time, "base_offset": e.Base, "count": e.Count}
-	text := fmt.Sprintf("LSN %d  %s  ", lsn, formatTime(e.Time))
-	if lsn == 0 {
-		text = fmt.Sprintf("in a run  %s  ", formatTime(e.Time))
-	}
-	switch e.Kind {
-	case entry.KindTrim:
-		value["start_offset"] = e.Start()
-		return t.put(value, "%strim before offset %d", text, e.Start())
-	case entry.KindNoop:
-		value["epoch"] = e.Term
-		return t.put(value, "%sa leader begins epoch %d", text, e.Term)
-	case entry.KindConf:
-		return t.put(value, "%sa change of the members", text)
-	case entry.KindMarker:
-		m, ending := e.Marker(), "abort"
-		if m.Commit {
-			ending = "commit"
-		}
-		value["transaction"], value["outcome"], value["first_offset"] = e.Transaction, ending, m.First
-		value["producer"] = map[string]any{"id": e.Producer.ID, "epoch": e.Producer.Epoch}
-		return t.put(value, "%soffset %d, %s of transaction %d from offset %d, producer %d, epoch %d",
-			text, e.Base, ending, e.Transaction, m.First, e.Producer.ID, e.Producer.Epoch)
-	}
-	compression := e.Compression
-	if e.Codec == entry.Kafka {
-		compression = entry.KafkaCompression(e.Payload)
-	}
-	value["bytes"], value["compression"] = len(e.Payload), compression.String()
-	value["codec"], value["compacted"] = e.Codec.String(), e.Compacted
-	text += span("offset", e.Base, uint64(e.Count))
-	if e.Compacted {
-		text += ", compacted"
-	}
-	if e.Codec == entry.NoCodec {
-		text += ", no records"
-	} else {
-		text += fmt.Sprintf(", %v, %s", e.Codec, count(uint64(len(e.Payload)), "byte"))
-	}
-	if compression != entry.None {
-		text += " of " + compression.String()
-	}
-	if p := e.Producer; p.ID != 0 {
-		value["producer"] = map[string]any{"id": p.ID, "epoch": p.Epoch, "sequence": p.Sequence}
-		text += fmt.Sprintf(", producer %d, epoch %d, sequence %d", p.ID, p.Epoch, p.Sequence)
-	}
-	if e.Transaction != 0 {
-		value["transaction"] = e.Transaction
-		text += fmt.Sprintf(", transaction %d", e.Transaction)
-	}
-	return t.put(value, "%s", text)
 }

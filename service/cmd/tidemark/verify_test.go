@@ -209,8 +209,8 @@ func TestSalvageKeepsAllReadableRecords(t *testing.T) {
 	require.Regexp(t, `default +0 +\? +\? +\?(?s:.*)run tidemark verify`, tidemark("logs").ok(t))
 
 	dir, saved := s.Options.Engine.Dir, filepath.Join(t.TempDir(), "saved.json")
-	tidemark("verify", dir).fails(t, exitDamaged, "--log default --partition 0 --json > saved.json")
-	write(t, saved, tidemark("dump", dir, "--log", "default", "--partition", "0", "--json").stdout)
+	tidemark("verify", dir).fails(t, exitDamaged, "--log default --json > saved.json")
+	write(t, saved, tidemark("dump", dir, "--log", "default", "--json").stdout)
 	tidemark("logs", "create", "NEW").ok(t)
 	tidemark("append", "--log", "NEW", "--records", "-f", saved).ok(t)
 	require.Equal(t, "value-0\nvalue-2\nvalue-3\n", tidemark("read", "-l", "NEW", "--values").ok(t))

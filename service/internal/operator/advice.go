@@ -102,9 +102,8 @@ var sentences = []*sentence{
 	says(`If the server still serves this log, read on after the damage, or trim past it.`, trimPast),
 	says(`A trim drops all earlier records. In a compacted log those are the current values of their keys.`, nil),
 	says(`A compacted log can give up only the damaged records: $…`, dropDamaged),
-	says(`To keep all readable records, copy them to a new log, where they get new offsets: $… $…`, salvagePartition),
-	says(`Copy its other partitions too, before you delete the old log.`, nil),
-	says(`Start a server on a new directory. Then copy each row of the table to a log of its own, as for partition 0 of #1: $… $…`, salvageAll),
+	says(`To keep all readable records, copy them to a new log with as many partitions. They get new offsets: $… $…`, salvageLog),
+	says(`Start a server on a new directory. Then copy each log of the table to a new log with as many partitions, as for #1: $… $…`, salvageAll),
 
 	says(`(CORRUPT)`, nil),
 }

@@ -253,7 +253,7 @@ func (c *course) readPartition(server *client.Client, p partition, info *client.
 	var err error
 	for isDone := info.HighWatermark == 0 && info.Error == ""; !isDone; {
 		var page *client.Page
-		page, err = server.Log(p.log).Partition(p.n).Read(c.t.Context(), next, nil)
+		page, err = server.Log(p.log).Partition(p.n).Stale().Read(c.t.Context(), next, nil)
 		for _, r := range page.GetRecords() {
 			values[r.Offset] = string(r.Value)
 		}

@@ -206,26 +206,21 @@ func dropDamaged(c *course, n notice, words []string) bool {
 	return true
 }
 
-func salvagePartition(c *course, n notice, words []string) bool {
+func salvageLog(c *course, n notice, words []string) bool {
 	if !c.start().isUp() {
 		return false
 	}
-	for i, p := range n.about {
-		if i == 0 || slices.Contains(filled, p) { // the others would only take time
-			c.salvage(partitionFlag.ReplaceAllString(words[1], fmt.Sprint("--partition ", p.n)), words[2])
-		}
-	}
+	c.salvage(words[1], words[2])
 	return accept(c, n, words)
 }
 
-// salvageAll fills in each row of verify's table, as far as the printed command has a place for it.
+// salvageAll fills in each log of verify's table.
 func salvageAll(c *course, n notice, words []string) bool {
 	c.beginNewServer()
 	c.start()
 	var lines []string
 	for _, row := range n.table {
-		line := logFlag.ReplaceAllString(words[1], "--log "+row.log)
-		lines = append(lines, partitionFlag.ReplaceAllString(line, fmt.Sprint("--partition ", row.n)))
+		lines = append(lines, logFlag.ReplaceAllString(words[1], "--log "+row.log))
 	}
 	for _, line := range slices.Compact(lines) {
 		c.salvage(line, words[2])
@@ -235,26 +230,24 @@ func salvageAll(c *course, n notice, words []string) bool {
 
 var (
 	logFlag       = regexp.MustCompile(`--log '?([^\s']+)'?`)
-	partitionFlag = regexp.MustCompile(`--partition (\S+)`)
+	damagedInJSON = regexp.MustCompile(`"partition":(\d+),"dir":"[^"]*","verdict":"damaged"`)
 )
-
-// dumped returns the partition that a command line chooses.
-func dumped(line string) partition {
-	p := partition{log: logName(logFlag.FindStringSubmatch(line)[1])}
-	if m := partitionFlag.FindStringSubmatch(line); m != nil {
-		p.n = number(m[1])
-	}
-	return p
-}
 
 // salvage runs a dump and an append. The dump may name further damage.
 func (c *course) salvage(dump, load string) {
-	if c.obeyLine(dump, exitDamaged, exitDoubtful).exit == exitDamaged {
-		c.named[dumped(dump)] = true
+	log := logName(logFlag.FindStringSubmatch(dump)[1])
+	for _, report := range damagedInJSON.FindAllStringSubmatch(c.obeyLine(dump, exitDamaged, exitDoubtful).text, -1) {
+		c.named[partition{log, number(report[1])}] = true
 	}
 	if info, err := os.Stat("saved.json"); err == nil && info.Size() > 0 {
 		c.salvages++
-		c.obeyLine(strings.Replace(load, "NEW", fmt.Sprint(salvagePrefix, c.salvages), 1))
+		name := fmt.Sprint(salvagePrefix, c.salvages)
+		partitions := uint32(1)
+		for _, p := range partitionsOf(log) {
+			partitions = max(partitions, p.n+1)
+		}
+		c.obeyLine(fmt.Sprintf("tidemark logs create %s --partitions %d", name, partitions))
+		c.obeyLine(strings.Replace(load, "NEW", name, 1))
 	}
 }
 

@@ -6,11 +6,12 @@
 package commitlogv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -793,8 +794,10 @@ func (x *CompactLogRequest) GetDropDamaged() bool {
 }
 
 type ListLogsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Prefix        string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Prefix string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	// A member without a majority answers NOT_LEADER. Otherwise it lists the logs as it last knew them.
+	Fresh         bool `protobuf:"varint,2,opt,name=fresh,proto3" json:"fresh,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -834,6 +837,13 @@ func (x *ListLogsRequest) GetPrefix() string {
 		return x.Prefix
 	}
 	return ""
+}
+
+func (x *ListLogsRequest) GetFresh() bool {
+	if x != nil {
+		return x.Fresh
+	}
+	return false
 }
 
 type ListLogsResponse struct {
@@ -3419,9 +3429,10 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x11DeleteLogResponse\"H\n" +
 	"\x11CompactLogRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12!\n" +
-	"\fdrop_damaged\x18\x02 \x01(\bR\vdropDamaged\")\n" +
+	"\fdrop_damaged\x18\x02 \x01(\bR\vdropDamaged\"?\n" +
 	"\x0fListLogsRequest\x12\x16\n" +
-	"\x06prefix\x18\x01 \x01(\tR\x06prefix\"=\n" +
+	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
+	"\x05fresh\x18\x02 \x01(\bR\x05fresh\"=\n" +
 	"\x10ListLogsResponse\x12)\n" +
 	"\x04logs\x18\x01 \x03(\v2\x15.commitlog.v1.LogInfoR\x04logs\"\x8e\x02\n" +
 	"\vGroupOffset\x12\x10\n" +

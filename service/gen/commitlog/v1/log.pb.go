@@ -6,11 +6,12 @@
 package commitlogv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -72,25 +73,34 @@ func (Ack) EnumDescriptor() ([]byte, []int) {
 	return file_commitlog_v1_log_proto_rawDescGZIP(), []int{0}
 }
 
+// Consistency says how much a reader sees. All readers get only durable records. On a single server, FRESH and STALE are the same.
 type Consistency int32
 
 const (
-	Consistency_CONSISTENCY_UNSPECIFIED  Consistency = 0 // as COMMITTED
-	Consistency_CONSISTENCY_COMMITTED    Consistency = 1 // the records that this server knows to be durable
-	Consistency_CONSISTENCY_LINEARIZABLE Consistency = 2 // at least those durable before the request; the same on one server. It waits for open transactions
+	Consistency_CONSISTENCY_UNSPECIFIED Consistency = 0 // as FRESH; but a server that refuses FRESH takes it for STALE
+	// All that was acknowledged before the request, up to the first open transaction. A majority
+	// must confirm the leader. Otherwise the reason is NOT_LEADER.
+	Consistency_CONSISTENCY_FRESH        Consistency = 3
+	Consistency_CONSISTENCY_LINEARIZABLE Consistency = 2 // as FRESH, and it waits for the open transactions
+	Consistency_CONSISTENCY_STALE        Consistency = 1 // the records that this member has; it needs no majority, and may lag
+	Consistency_CONSISTENCY_COMMITTED    Consistency = 1 // another name of STALE
 )
 
 // Enum value maps for Consistency.
 var (
 	Consistency_name = map[int32]string{
 		0: "CONSISTENCY_UNSPECIFIED",
-		1: "CONSISTENCY_COMMITTED",
+		3: "CONSISTENCY_FRESH",
 		2: "CONSISTENCY_LINEARIZABLE",
+		1: "CONSISTENCY_STALE",
+		// Duplicate value: 1: "CONSISTENCY_COMMITTED",
 	}
 	Consistency_value = map[string]int32{
 		"CONSISTENCY_UNSPECIFIED":  0,
-		"CONSISTENCY_COMMITTED":    1,
+		"CONSISTENCY_FRESH":        3,
 		"CONSISTENCY_LINEARIZABLE": 2,
+		"CONSISTENCY_STALE":        1,
+		"CONSISTENCY_COMMITTED":    1,
 	}
 )
 
@@ -334,8 +344,11 @@ type AppendRequest struct {
 	Producer         *ProducerRef           `protobuf:"bytes,4,opt,name=producer,proto3" json:"producer,omitempty"`
 	ExpectNextOffset *uint64                `protobuf:"varint,5,opt,name=expect_next_offset,json=expectNextOffset,proto3,oneof" json:"expect_next_offset,omitempty"` // fails with CONFLICT unless the first record gets it
 	Ack              Ack                    `protobuf:"varint,6,opt,name=ack,proto3,enum=commitlog.v1.Ack" json:"ack,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Instead of records: one Kafka RecordBatch outside any transaction. It has the limits of a Kafka producer,
+	// so it can copy a record that is too large for the field records. Above 8 MiB, it needs AppendStream.
+	KafkaBatch    []byte `protobuf:"bytes,7,opt,name=kafka_batch,json=kafkaBatch,proto3" json:"kafka_batch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AppendRequest) Reset() {
@@ -410,6 +423,13 @@ func (x *AppendRequest) GetAck() Ack {
 	return Ack_ACK_UNSPECIFIED
 }
 
+func (x *AppendRequest) GetKafkaBatch() []byte {
+	if x != nil {
+		return x.KafkaBatch
+	}
+	return nil
+}
+
 type AppendResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	BaseOffset    uint64                 `protobuf:"varint,1,opt,name=base_offset,json=baseOffset,proto3" json:"base_offset,omitempty"`
@@ -481,6 +501,7 @@ func (x *AppendResponse) GetAppendTimeMs() int64 {
 type AppendStreamResponse struct {
 	state         protoimpl.MessageState         `protogen:"open.v1"`
 	Answers       []*AppendStreamResponse_Answer `protobuf:"bytes,1,rep,name=answers,proto3" json:"answers,omitempty"`
+	Partitions    *uint32                        `protobuf:"varint,2,opt,name=partitions,proto3,oneof" json:"partitions,omitempty"` // as in ReadResponse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -520,6 +541,13 @@ func (x *AppendStreamResponse) GetAnswers() []*AppendStreamResponse_Answer {
 		return x.Answers
 	}
 	return nil
+}
+
+func (x *AppendStreamResponse) GetPartitions() uint32 {
+	if x != nil && x.Partitions != nil {
+		return *x.Partitions
+	}
+	return 0
 }
 
 type ReadRequest struct {
@@ -640,6 +668,7 @@ type ReadResponse struct {
 	LogId         string                 `protobuf:"bytes,6,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`                          // differs if the log was deleted and made again, or lost with --memory
 	Leaderless    *bool                  `protobuf:"varint,7,opt,name=leaderless,proto3,oneof" json:"leaderless,omitempty"`                      // this member has lost touch with the leader, and may lag
 	DurableEnd    *uint64                `protobuf:"varint,8,opt,name=durable_end,json=durableEnd,proto3,oneof" json:"durable_end,omitempty"`    // only if an open transaction holds high_watermark back: the offset after the last durable record
+	Partitions    *uint32                `protobuf:"varint,9,opt,name=partitions,proto3,oneof" json:"partitions,omitempty"`                      // only if the log has several: their number
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -730,6 +759,13 @@ func (x *ReadResponse) GetDurableEnd() uint64 {
 	return 0
 }
 
+func (x *ReadResponse) GetPartitions() uint32 {
+	if x != nil && x.Partitions != nil {
+		return *x.Partitions
+	}
+	return 0
+}
+
 type TailRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Log       string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
@@ -745,6 +781,7 @@ type TailRequest struct {
 	MaxBytes        uint32              `protobuf:"varint,8,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`                       // of one message; 0: 1 MiB
 	HeartbeatMs     uint32              `protobuf:"varint,9,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`              // 0: 5,000
 	ReadUncommitted bool                `protobuf:"varint,10,opt,name=read_uncommitted,json=readUncommitted,proto3" json:"read_uncommitted,omitempty"` // as in ReadRequest
+	Consistency     Consistency         `protobuf:"varint,11,opt,name=consistency,proto3,enum=commitlog.v1.Consistency" json:"consistency,omitempty"`  // of the first message; later ones need no majority
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -864,6 +901,13 @@ func (x *TailRequest) GetReadUncommitted() bool {
 	return false
 }
 
+func (x *TailRequest) GetConsistency() Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
 type isTailRequest_Start interface {
 	isTailRequest_Start()
 }
@@ -976,6 +1020,7 @@ type GetOffsetsResponse struct {
 	Epoch             uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	OffsetAtTimestamp *uint64                `protobuf:"varint,5,opt,name=offset_at_timestamp,json=offsetAtTimestamp,proto3,oneof" json:"offset_at_timestamp,omitempty"`
 	DurableEnd        *uint64                `protobuf:"varint,6,opt,name=durable_end,json=durableEnd,proto3,oneof" json:"durable_end,omitempty"` // as in ReadResponse
+	Partitions        *uint32                `protobuf:"varint,7,opt,name=partitions,proto3,oneof" json:"partitions,omitempty"`                   // as in ReadResponse
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -1048,6 +1093,13 @@ func (x *GetOffsetsResponse) GetOffsetAtTimestamp() uint64 {
 func (x *GetOffsetsResponse) GetDurableEnd() uint64 {
 	if x != nil && x.DurableEnd != nil {
 		return *x.DurableEnd
+	}
+	return 0
+}
+
+func (x *GetOffsetsResponse) GetPartitions() uint32 {
+	if x != nil && x.Partitions != nil {
+		return *x.Partitions
 	}
 	return 0
 }
@@ -1473,27 +1525,33 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\vProducerRef\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\x12\x1a\n" +
-	"\bsequence\x18\x03 \x01(\rR\bsequence\"\x95\x02\n" +
+	"\bsequence\x18\x03 \x01(\rR\bsequence\"\xb6\x02\n" +
 	"\rAppendRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12.\n" +
 	"\arecords\x18\x03 \x03(\v2\x14.commitlog.v1.RecordR\arecords\x125\n" +
 	"\bproducer\x18\x04 \x01(\v2\x19.commitlog.v1.ProducerRefR\bproducer\x121\n" +
 	"\x12expect_next_offset\x18\x05 \x01(\x04H\x00R\x10expectNextOffset\x88\x01\x01\x12#\n" +
-	"\x03ack\x18\x06 \x01(\x0e2\x11.commitlog.v1.AckR\x03ackB\x15\n" +
+	"\x03ack\x18\x06 \x01(\x0e2\x11.commitlog.v1.AckR\x03ack\x12\x1f\n" +
+	"\vkafka_batch\x18\a \x01(\fR\n" +
+	"kafkaBatchB\x15\n" +
 	"\x13_expect_next_offset\"\x8b\x01\n" +
 	"\x0eAppendResponse\x12\x1f\n" +
 	"\vbase_offset\x18\x01 \x01(\x04R\n" +
 	"baseOffset\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x1c\n" +
 	"\tduplicate\x18\x03 \x01(\bR\tduplicate\x12$\n" +
-	"\x0eappend_time_ms\x18\x04 \x01(\x12R\fappendTimeMs\"\xdc\x01\n" +
+	"\x0eappend_time_ms\x18\x04 \x01(\x12R\fappendTimeMs\"\x90\x02\n" +
 	"\x14AppendStreamResponse\x12C\n" +
-	"\aanswers\x18\x01 \x03(\v2).commitlog.v1.AppendStreamResponse.AnswerR\aanswers\x1a\x7f\n" +
+	"\aanswers\x18\x01 \x03(\v2).commitlog.v1.AppendStreamResponse.AnswerR\aanswers\x12#\n" +
+	"\n" +
+	"partitions\x18\x02 \x01(\rH\x00R\n" +
+	"partitions\x88\x01\x01\x1a\x7f\n" +
 	"\x06Answer\x12:\n" +
 	"\bappended\x18\x01 \x01(\v2\x1c.commitlog.v1.AppendResponseH\x00R\bappended\x12/\n" +
 	"\x05error\x18\x02 \x01(\v2\x17.commitlog.v1.ErrorInfoH\x00R\x05errorB\b\n" +
-	"\x06result\"\xb8\x02\n" +
+	"\x06resultB\r\n" +
+	"\v_partitions\"\xb8\x02\n" +
 	"\vReadRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x16\n" +
@@ -1504,7 +1562,7 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\tmin_bytes\x18\x06 \x01(\rR\bminBytes\x12\x1e\n" +
 	"\vmax_wait_ms\x18\a \x01(\rR\tmaxWaitMs\x12;\n" +
 	"\vconsistency\x18\b \x01(\x0e2\x19.commitlog.v1.ConsistencyR\vconsistency\x12)\n" +
-	"\x10read_uncommitted\x18\t \x01(\bR\x0freadUncommitted\"\xc0\x02\n" +
+	"\x10read_uncommitted\x18\t \x01(\bR\x0freadUncommitted\"\xf4\x02\n" +
 	"\fReadResponse\x12.\n" +
 	"\arecords\x18\x01 \x03(\v2\x14.commitlog.v1.RecordR\arecords\x12\x1f\n" +
 	"\vnext_offset\x18\x02 \x01(\x04R\n" +
@@ -1517,9 +1575,13 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"leaderless\x18\a \x01(\bH\x00R\n" +
 	"leaderless\x88\x01\x01\x12$\n" +
 	"\vdurable_end\x18\b \x01(\x04H\x01R\n" +
-	"durableEnd\x88\x01\x01B\r\n" +
+	"durableEnd\x88\x01\x01\x12#\n" +
+	"\n" +
+	"partitions\x18\t \x01(\rH\x02R\n" +
+	"partitions\x88\x01\x01B\r\n" +
 	"\v_leaderlessB\x0e\n" +
-	"\f_durable_end\"\xce\x02\n" +
+	"\f_durable_endB\r\n" +
+	"\v_partitions\"\x8b\x03\n" +
 	"\vTailRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x18\n" +
@@ -1531,7 +1593,8 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\tmax_bytes\x18\b \x01(\rR\bmaxBytes\x12!\n" +
 	"\fheartbeat_ms\x18\t \x01(\rR\vheartbeatMs\x12)\n" +
 	"\x10read_uncommitted\x18\n" +
-	" \x01(\bR\x0freadUncommittedB\a\n" +
+	" \x01(\bR\x0freadUncommitted\x12;\n" +
+	"\vconsistency\x18\v \x01(\x0e2\x19.commitlog.v1.ConsistencyR\vconsistencyB\a\n" +
 	"\x05startB\n" +
 	"\n" +
 	"\b_stop_at\"\xe4\x01\n" +
@@ -1541,7 +1604,7 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\ftimestamp_ms\x18\x03 \x01(\x12H\x00R\vtimestampMs\x88\x01\x01\x12;\n" +
 	"\vconsistency\x18\x04 \x01(\x0e2\x19.commitlog.v1.ConsistencyR\vconsistency\x12)\n" +
 	"\x10read_uncommitted\x18\x05 \x01(\bR\x0freadUncommittedB\x0f\n" +
-	"\r_timestamp_ms\"\x98\x02\n" +
+	"\r_timestamp_ms\"\xcc\x02\n" +
 	"\x12GetOffsetsResponse\x12!\n" +
 	"\fstart_offset\x18\x01 \x01(\x04R\vstartOffset\x12%\n" +
 	"\x0ehigh_watermark\x18\x02 \x01(\x04R\rhighWatermark\x12\x1f\n" +
@@ -1550,9 +1613,13 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x123\n" +
 	"\x13offset_at_timestamp\x18\x05 \x01(\x04H\x00R\x11offsetAtTimestamp\x88\x01\x01\x12$\n" +
 	"\vdurable_end\x18\x06 \x01(\x04H\x01R\n" +
-	"durableEnd\x88\x01\x01B\x16\n" +
+	"durableEnd\x88\x01\x01\x12#\n" +
+	"\n" +
+	"partitions\x18\a \x01(\rH\x02R\n" +
+	"partitions\x88\x01\x01B\x16\n" +
 	"\x14_offset_at_timestampB\x0e\n" +
-	"\f_durable_end\"U\n" +
+	"\f_durable_endB\r\n" +
+	"\v_partitions\"U\n" +
 	"\vTrimRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x16\n" +
@@ -1616,11 +1683,13 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"ACK_QUORUM\x10\x01\x12\x0e\n" +
 	"\n" +
 	"ACK_LEADER\x10\x02\x12\f\n" +
-	"\bACK_NONE\x10\x03*c\n" +
+	"\bACK_NONE\x10\x03*\x95\x01\n" +
 	"\vConsistency\x12\x1b\n" +
-	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x19\n" +
-	"\x15CONSISTENCY_COMMITTED\x10\x01\x12\x1c\n" +
-	"\x18CONSISTENCY_LINEARIZABLE\x10\x022\x97\x04\n" +
+	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11CONSISTENCY_FRESH\x10\x03\x12\x1c\n" +
+	"\x18CONSISTENCY_LINEARIZABLE\x10\x02\x12\x15\n" +
+	"\x11CONSISTENCY_STALE\x10\x01\x12\x19\n" +
+	"\x15CONSISTENCY_COMMITTED\x10\x01\x1a\x02\x10\x012\x97\x04\n" +
 	"\n" +
 	"LogService\x12C\n" +
 	"\x06Append\x12\x1b.commitlog.v1.AppendRequest\x1a\x1c.commitlog.v1.AppendResponse\x12S\n" +
@@ -1674,29 +1743,30 @@ var file_commitlog_v1_log_proto_depIdxs = []int32{
 	17, // 3: commitlog.v1.AppendStreamResponse.answers:type_name -> commitlog.v1.AppendStreamResponse.Answer
 	1,  // 4: commitlog.v1.ReadRequest.consistency:type_name -> commitlog.v1.Consistency
 	18, // 5: commitlog.v1.ReadResponse.records:type_name -> commitlog.v1.Record
-	1,  // 6: commitlog.v1.GetOffsetsRequest.consistency:type_name -> commitlog.v1.Consistency
-	2,  // 7: commitlog.v1.ErrorInfo.reason:type_name -> commitlog.v1.ErrorInfo.Reason
-	5,  // 8: commitlog.v1.AppendStreamResponse.Answer.appended:type_name -> commitlog.v1.AppendResponse
-	16, // 9: commitlog.v1.AppendStreamResponse.Answer.error:type_name -> commitlog.v1.ErrorInfo
-	4,  // 10: commitlog.v1.LogService.Append:input_type -> commitlog.v1.AppendRequest
-	4,  // 11: commitlog.v1.LogService.AppendStream:input_type -> commitlog.v1.AppendRequest
-	7,  // 12: commitlog.v1.LogService.Read:input_type -> commitlog.v1.ReadRequest
-	9,  // 13: commitlog.v1.LogService.Tail:input_type -> commitlog.v1.TailRequest
-	10, // 14: commitlog.v1.LogService.GetOffsets:input_type -> commitlog.v1.GetOffsetsRequest
-	12, // 15: commitlog.v1.LogService.Trim:input_type -> commitlog.v1.TrimRequest
-	14, // 16: commitlog.v1.LogService.InitProducer:input_type -> commitlog.v1.InitProducerRequest
-	5,  // 17: commitlog.v1.LogService.Append:output_type -> commitlog.v1.AppendResponse
-	6,  // 18: commitlog.v1.LogService.AppendStream:output_type -> commitlog.v1.AppendStreamResponse
-	8,  // 19: commitlog.v1.LogService.Read:output_type -> commitlog.v1.ReadResponse
-	8,  // 20: commitlog.v1.LogService.Tail:output_type -> commitlog.v1.ReadResponse
-	11, // 21: commitlog.v1.LogService.GetOffsets:output_type -> commitlog.v1.GetOffsetsResponse
-	13, // 22: commitlog.v1.LogService.Trim:output_type -> commitlog.v1.TrimResponse
-	15, // 23: commitlog.v1.LogService.InitProducer:output_type -> commitlog.v1.InitProducerResponse
-	17, // [17:24] is the sub-list for method output_type
-	10, // [10:17] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	1,  // 6: commitlog.v1.TailRequest.consistency:type_name -> commitlog.v1.Consistency
+	1,  // 7: commitlog.v1.GetOffsetsRequest.consistency:type_name -> commitlog.v1.Consistency
+	2,  // 8: commitlog.v1.ErrorInfo.reason:type_name -> commitlog.v1.ErrorInfo.Reason
+	5,  // 9: commitlog.v1.AppendStreamResponse.Answer.appended:type_name -> commitlog.v1.AppendResponse
+	16, // 10: commitlog.v1.AppendStreamResponse.Answer.error:type_name -> commitlog.v1.ErrorInfo
+	4,  // 11: commitlog.v1.LogService.Append:input_type -> commitlog.v1.AppendRequest
+	4,  // 12: commitlog.v1.LogService.AppendStream:input_type -> commitlog.v1.AppendRequest
+	7,  // 13: commitlog.v1.LogService.Read:input_type -> commitlog.v1.ReadRequest
+	9,  // 14: commitlog.v1.LogService.Tail:input_type -> commitlog.v1.TailRequest
+	10, // 15: commitlog.v1.LogService.GetOffsets:input_type -> commitlog.v1.GetOffsetsRequest
+	12, // 16: commitlog.v1.LogService.Trim:input_type -> commitlog.v1.TrimRequest
+	14, // 17: commitlog.v1.LogService.InitProducer:input_type -> commitlog.v1.InitProducerRequest
+	5,  // 18: commitlog.v1.LogService.Append:output_type -> commitlog.v1.AppendResponse
+	6,  // 19: commitlog.v1.LogService.AppendStream:output_type -> commitlog.v1.AppendStreamResponse
+	8,  // 20: commitlog.v1.LogService.Read:output_type -> commitlog.v1.ReadResponse
+	8,  // 21: commitlog.v1.LogService.Tail:output_type -> commitlog.v1.ReadResponse
+	11, // 22: commitlog.v1.LogService.GetOffsets:output_type -> commitlog.v1.GetOffsetsResponse
+	13, // 23: commitlog.v1.LogService.Trim:output_type -> commitlog.v1.TrimResponse
+	15, // 24: commitlog.v1.LogService.InitProducer:output_type -> commitlog.v1.InitProducerResponse
+	18, // [18:25] is the sub-list for method output_type
+	11, // [11:18] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_log_proto_init() }
@@ -1706,6 +1776,7 @@ func file_commitlog_v1_log_proto_init() {
 	}
 	file_commitlog_v1_record_proto_init()
 	file_commitlog_v1_log_proto_msgTypes[1].OneofWrappers = []any{}
+	file_commitlog_v1_log_proto_msgTypes[3].OneofWrappers = []any{}
 	file_commitlog_v1_log_proto_msgTypes[5].OneofWrappers = []any{}
 	file_commitlog_v1_log_proto_msgTypes[6].OneofWrappers = []any{
 		(*TailRequest_Offset)(nil),
