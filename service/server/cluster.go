@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/share"
 )
@@ -21,7 +22,7 @@ func (a api) GetStatus(ctx context.Context, _ *pb.GetStatusRequest) (*pb.Status,
 func (a api) status(ctx context.Context) *pb.Status {
 	status := a.config.Engine.Status(ctx)
 	status.Version, status.Failed = a.config.Version, errorText(a.config.Engine.Err())
-	warnings := []error{a.config.Engine.Full(), a.authErr()}
+	warnings := []error{engine.CheckFounded(a.config.Engine), a.config.Engine.Full(), a.authErr()}
 	warnings = append(warnings, a.expiries()...)
 	if damage := a.metrics.damage.Load(); damage != nil {
 		warnings = append(warnings, fmt.Errorf("since the start, a request has met damage: %w", damage))
@@ -85,7 +86,7 @@ func (c *call) logChange(err error, what string, attrs ...any) {
 }
 
 func (a api) AddMember(ctx context.Context, req *pb.AddMemberRequest) (*pb.Status, error) {
-	return a.changeCluster(ctx, func() error { return a.config.Engine.AddMember(ctx, req) },
+	return a.changeCluster(ctx, func() error { return a.addMember(ctx, req) },
 		"add member", "member", req.Id, "peer_address", req.PeerAddress, "learner", req.Learner, "replace", req.Replace)
 }
 

@@ -112,6 +112,9 @@ func TestACallerWithoutCredentialsGetsOnlyWhatAFlagGrants(t *testing.T) {
 		t.Run(data, func(t *testing.T) {
 			t.Parallel()
 			defer os.RemoveAll(data)
+			if s.has("--peer-listen") {
+				beginSingle(t, data)
+			}
 			stdout, stop := background(t, nil, append(args, "--log-level=error")...)
 			defer stop()
 			var server summary

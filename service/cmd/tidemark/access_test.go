@@ -161,6 +161,7 @@ func TestAMemberCannotLoseItsGuards(t *testing.T) {
 func TestAnOpenMemberBesideAGuardedOneServesNobody(t *testing.T) {
 	t.Parallel()
 	c := newGuardedCluster(t)
+	beginSingle(t, c.dir+"a")
 	c.start("a", "--bootstrap")
 	c.at("a", "append", "secret").ok(t)
 	c.start("b", c.tokens)

@@ -92,7 +92,7 @@ func (s *settings) banner(t *tool) string {
 		where += ", and on " + s.broker() + bound(s.kafka) + " for Kafka clients"
 	}
 	paragraphs := []string{"Tidemark listens on " + where + ".", s.promises()}
-	if !t.systemd.started && s.server.Engine.ClusterID() != "" {
+	if !t.systemd.started && s.server.Engine.ClusterID() != "" && engine.CheckFounded(s.server.Engine) == nil {
 		paragraphs = append(paragraphs, s.suggestions(t.program))
 	}
 	if advice := s.memberAdvice(t.program); advice != "" {

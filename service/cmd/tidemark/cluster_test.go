@@ -234,6 +234,8 @@ func TestRemovedMemberEndsWithAnError(t *testing.T) {
 func TestDamagedReplicaWithoutPeersShowsTheRemedy(t *testing.T) {
 	t.Parallel()
 	args := []string{"--peer-listen=127.0.0.1:0", "--name=a", "--data", t.TempDir()}
+	_, _, stop := serve(t, args[1:]...) // a cluster of one begins as a single server
+	stop()
 	_, url, stop := serve(t, append(args, "--bootstrap")...)
 	for _, value := range []string{"needle", "later"} {
 		tidemark("append", "-s", url, value).ok(t)

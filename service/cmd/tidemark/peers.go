@@ -20,7 +20,7 @@ type clusterFlags struct {
 	PeerListen    string `group:"Cluster" env:"TIDEMARK_PEER_LISTEN" placeholder:"ADDRESS" help:"Be a member of a cluster, and listen here for the other members. It needs --name. Beyond loopback, or beside --tokens, --client-ca or --acl, it needs --peer-cert or --peer-allow-anonymous."`
 	PeerAdvertise string `group:"Cluster" env:"TIDEMARK_PEER_ADVERTISE" mayBeEmpty:"" placeholder:"HOST:PORT" help:"The address at which the other members reach this one. The default is its address in --seeds, or that of --peer-listen."`
 	Advertise     string `group:"Cluster" env:"TIDEMARK_ADVERTISE" mayBeEmpty:"" placeholder:"URL" help:"The address to which the other members send clients. The default is that of --listen. A listener on all interfaces gets the host of the peer address."`
-	Bootstrap     bool   `group:"Cluster" env:"TIDEMARK_BOOTSTRAP" help:"Found a cluster with this server and its logs. Set it on one server, for one start. The others wait for \"tidemark members add\"."`
+	Bootstrap     bool   `group:"Cluster" env:"TIDEMARK_BOOTSTRAP" help:"Found a cluster with this server and its logs. Set it on one server, for one start. The others wait for \"tidemark members add\", and so do the clients of an empty founder."`
 	Seeds         string `group:"Cluster" env:"TIDEMARK_SEEDS" placeholder:"NAME=HOST:PORT,..." help:"Found or join a cluster without a command. Give all servers the same three or more peer addresses. An empty server then adds itself, or replaces the member of its name."`
 	Elect         string `group:"Cluster" env:"TIDEMARK_ELECT" default:"raft" enum:"raft,manual" help:"With raft, the members elect the leaders. With manual, you choose them with \"tidemark promote\". Set it on all members alike."`
 	SkipScan      bool   `group:"Cluster" env:"TIDEMARK_SKIP_SCAN" help:"Do not read the records of an older version or a single server at the first start. Members that all do so cannot compare those records."`
@@ -216,8 +216,12 @@ func (s *settings) memberAdvice(program string) string {
 		return fmt.Sprintf("This server waits to be added to a cluster. Run one of these, with the address of a member:\n\n"+
 			"  %s members add --server ADDRESS %s %s\n  %[1]s members replace --server ADDRESS %[2]s %[3]s    if %[2]s has lost its data\n\n"+
 			"To found a new cluster instead, start it with --bootstrap.", program, name, address)
+	case engine.CheckFounded(s.server.Engine) != nil:
+		return fmt.Sprintf("This server has founded a cluster, which takes clients once it has a second member. Start that one, and run:\n\n"+
+			"  %s members add --server %s NAME PEER-ADDRESS\n\n"+
+			"If this server was in a cluster before, stop it, and check --data. In either case, leave --bootstrap out from now on.", program, s.url())
 	case s.engine.Cluster.Bootstrap:
-		return "Leave --bootstrap out from now on. If the directory is ever lost, it would found a second cluster."
+		return "Leave --bootstrap out from now on. Once the cluster has other members, a start with it fails."
 	}
 	return ""
 }

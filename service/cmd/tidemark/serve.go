@@ -191,7 +191,7 @@ func (s *settings) openEngine(ctx context.Context, peers net.Listener, start *st
 	}
 	if list != nil {
 		err = logs.Await(ctx, server.DefaultLog)
-	} else if founder := s.peers == nil || s.engine.Cluster.Bootstrap && logs.Self().Id == 1; founder && logs.IsNew() {
+	} else if s.makesFirstLog() && logs.IsNew() {
 		_, err = logs.CreateLog(server.DefaultLog, nil)
 	}
 	if err != nil {

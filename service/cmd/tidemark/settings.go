@@ -191,5 +191,5 @@ func (f *serveFlags) load(logs io.Writer) (*settings, error) {
 	if s.peers != nil {
 		s.advertise()
 	}
-	return s, refusal
+	return s, errors.Join(refusal, s.checkBootstrap())
 }
