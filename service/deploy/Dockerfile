@@ -2,7 +2,7 @@
 #
 #	docker build -f service/deploy/Dockerfile -t tidemark .
 #
-# The image has no shell, and writes only to /data. Without flags, the server listens on the container's loopback.
+# The image has no shell, and writes only to the volume /data. Without flags, the server listens on the container's loopback.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY . .
@@ -14,6 +14,7 @@ FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /out/usr /usr
 COPY --from=build --chown=65532:65532 /out/data /data
+VOLUME /data
 USER 65532:65532
 ENV PATH=/usr/local/bin TIDEMARK_DATA=/data
 EXPOSE 7070 8080 9092

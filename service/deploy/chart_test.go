@@ -291,13 +291,10 @@ func TestTheServiceMonitorCanScrape(t *testing.T) {
 	require.ErrorContains(t, get(url, config, nil), "401")
 }
 
-func TestOnlyAnInsecureChartRunsWithoutSecrets(t *testing.T) {
-	r := install(t, 3, "--set=image=tidemark:1,insecure=true")
+func TestAChartWithAllPortsOpenRunsWithoutSecrets(t *testing.T) {
+	r := install(t, 3, leastValues)
 	r.start(0, 1, 2)
 	r.cluster(3)
-	for _, secret := range []string{"tlsSecret", "peerSecret", "authSecret"} {
-		require.Contains(t, shell(t, ".", `! helm template chart "$@" 2>&1`, values, "--set="+secret+"="), "set "+secret)
-	}
 }
 
 func TestMoreReplicasRestartNoPod(t *testing.T) {

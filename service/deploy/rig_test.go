@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -90,6 +91,7 @@ func newContainer(t *testing.T, dir, host string, args []string) *container {
 		env: setting(t, "Dockerfile", "ENV"), command: append(setting(t, "Dockerfile", "ENTRYPOINT"), args...),
 	}
 	require.NotRegexp(t, "^(0|root)", c.user)
+	require.Contains(t, c.env, "TIDEMARK_DATA="+setting(t, "Dockerfile", "VOLUME")[0])
 	shell(t, dir, `mkdir -p $1/etc; cp -r "$2/usr" $1; chmod -R a+rX $1; ip netns add $1; ip -n $1 link set lo up
 		ip link add $1 type veth peer name eth0 netns $1; ip link set $1 master hub up; ip -n $1 link set eth0 up`, namespace, image)
 	return c
@@ -132,7 +134,18 @@ func (c *container) inside(command ...string) *exec.Cmd {
 	return cmd
 }
 
-func (c *container) start() { c.process = daemon.StartFor(c.t, c.host, c.inside(c.command...)) }
+// check is the container's command with "config check" in the place of "serve".
+func (c *container) check() error {
+	if out, err := c.inside(slices.Concat(c.command[:1], []string{"config", "check"}, c.command[2:])...).CombinedOutput(); err != nil {
+		return fmt.Errorf("config check on %s: %w\n%s", c.host, err, out)
+	}
+	return nil
+}
+
+func (c *container) start() {
+	require.NoError(c.t, c.check())
+	c.process = daemon.StartFor(c.t, c.host, c.inside(c.command...))
+}
 
 // stop returns an error unless the process exits with 0.
 func (c *container) stop(signal os.Signal) error {

@@ -18,7 +18,7 @@ func valuesFile(t *testing.T, text string) string {
 	return "--values=" + path
 }
 
-const leastValues = "--set=image=tidemark:1,insecure=true"
+const leastValues = "--set=image=tidemark:1,insecure=true,allowAnonymous=true,kafkaAllowAnonymous=true,peerAllowAnonymous=true"
 
 func TestAnIgnoredOrContradictoryValueIsRefused(t *testing.T) {
 	begin(t)
@@ -31,7 +31,6 @@ func TestAnIgnoredOrContradictoryValueIsRefused(t *testing.T) {
 		`env: {TIDEMARK_MEMORY: true}`:            "needs its volume",
 		`env: {TIDEMARK_BOOTSTRAP: true}`:         "would found",
 		`env: {TIDEMARK_TLS_CERT: /data/c}`:       "contradicts tlsSecret",
-		`env: {TIDEMARK_INSECURE: false}`:         "contradicts insecure",
 		`env: {TIDEMARK_REPLICATION_FACTOR: 4}`:   "replicas is only 3",
 		`env: {TIDEMARK_RESERVE: 20 GB}`:          "storage.size is only 10Gi",
 		`env: {TIDEMARK_REQUEST_BUDGET: 1GiB}`:    "is 1152MiB",
@@ -51,6 +50,7 @@ func TestAnIgnoredOrContradictoryValueIsRefused(t *testing.T) {
 		`{manualUpdate: true, updaterImage: a}`:   "has no effect",
 		`serviceMonitor: {labels: {a: b}}`:        "set serviceMonitor.enabled",
 
+		`env: {TIDEMARK_A: a, B: $(TIDEMARK_A)}`:                                         "has no effect",
 		`serviceMonitor: {enabled: true, tokenSecret: a}`:                                "without authSecret",
 		`{replicationFactor: 3, env: {TIDEMARK_REPLICATION_FACTOR: 2}}`:                  "contradicts replicationFactor",
 		`{advertisedHost: x, env: {TIDEMARK_ADVERTISE: a, TIDEMARK_KAFKA_ADVERTISE: b}}`: "has no effect",
@@ -71,6 +71,7 @@ func TestOrdinaryValuesGiveAGoodConfiguration(t *testing.T) {
 		`env: {TIDEMARK_RESERVE: 5%}`:              "TIDEMARK_RESERVE=5%",
 		`env: {TIDEMARK_ANSWER_BUDGET: 100000000}`: "TIDEMARK_ANSWER_BUDGET=100000000",
 		`env: {NAME: a, OTHER: $(NAME)}`:           "NAME=a",
+		`rackLabel: zone`:                          "TIDEMARK_RACK=", // as in a pod without that label
 		`replicationFactor: 3`:                     "TIDEMARK_REPLICATION_FACTOR=3",
 		`resources: {limits: {memory: 1024Mi}}`:    "serve",
 	} {

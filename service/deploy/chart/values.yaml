@@ -18,7 +18,13 @@ peerSecret: "" # between the members, from a CA of their own: ca.crt, and the ne
 peerCert: tls.crt # has each pod's name as a DNS name. For one certificate a pod, use $(TIDEMARK_NAME) in these two
 peerKey: tls.key
 authSecret: "" # tokens and acl.json
-insecure: false # true lets you leave secrets out. Anyone on the network may then read and change the logs
+
+# Each secret is required, unless you ask for the danger here. Do so only if something else protects the network.
+insecure: false # lets you leave out tlsSecret. Anyone who reads the traffic then sees the records and the tokens
+# Without authSecret, the next two let anyone read and change all logs. With it, the ACL has the rights of "anonymous".
+allowAnonymous: false # lets in clients of gRPC and HTTP that have no token
+kafkaAllowAnonymous: false # lets in Kafka clients that have no token
+peerAllowAnonymous: false # lets you leave out peerSecret. Anyone may then join, and read and change all logs
 
 clusterDomain: cluster.local
 # The host to which the members send clients, such as $(TIDEMARK_NAME).log.example. The default is the
@@ -28,7 +34,7 @@ replicationFactor: 0 # --replication-factor; 0 leaves the server's default
 # From 1.35 on, Kubernetes can copy the zone's label from the node to the pod. A pod without the label has no rack.
 rackLabel: "" # the pod's label that has its --rack, such as topology.kubernetes.io/zone
 # To encrypt, add the key "keys" to authSecret, and set TIDEMARK_KEYS: /etc/tidemark/auth/keys.
-env: {} # more settings, such as TIDEMARK_LOG_LEVEL: debug. They override the defaults of the chart, but not its ports
+env: {} # more settings, such as TIDEMARK_LOG_LEVEL: debug. They override the defaults of the chart, but not its ports or guards
 
 storage: # the volume of each pod. Kubernetes does not let an upgrade change it
   size: 10Gi

@@ -12,7 +12,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/../../../.ci/lib.sh"
 
 readonly here=$checkout/service/deploy/guest
 readonly cache=${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-guest
-readonly earlier_release=227d60c6
+readonly earlier_release=1a442383
 readonly patience=50m # only against a hang
 
 # keep_image sets $image to a directory in the cache.

@@ -63,7 +63,6 @@ done
 claim 'the new program starts and reloads under a copy of the earlier unit'
 cp /root/earlier.service /etc/systemd/system/tidemark.service
 systemctl daemon-reload
-same "$(show Type)" exec
 restart
 soon ready
 has_records one

@@ -1,11 +1,7 @@
 {{- /* Refuses a value that would have no effect, or that contradicts another. values.schema.json checks the types. */}}
 {{- define "tidemark.check" -}}
 {{- $v := .Values }}
-{{- range list "tlsSecret" "peerSecret" "authSecret" }}
-  {{- if not (or (get $v .) $v.insecure) }}
-    {{- fail (printf "set %s. If something else protects the network, set insecure=true" .) }}
-  {{- end }}
-{{- end }}
+{{- include "tidemark.checkAccess" . }}
 {{- if and (not $v.peerSecret) (or (ne $v.peerCert "tls.crt") (ne $v.peerKey "tls.key")) }}
   {{- fail "peerCert and peerKey have no effect without peerSecret" }}
 {{- end }}
@@ -35,6 +31,46 @@
 {{- include "tidemark.checkReplicas" . }}
 {{- end }}
 
+{{- /* The server would refuse these settings too, but only in the pod. A test compares the two verdicts. */}}
+{{- define "tidemark.checkAccess" -}}
+{{- $v := .Values }}
+{{- $own := include "tidemark.texts" (include "tidemark.ownEnv" . | fromYaml) | fromJson }}
+{{- $env := include "tidemark.env" . | fromJson }}
+{{- range $name := list "CONFIG" "TOKENS" "ACL" "KEYS" "CLIENT_CA" "TLS_CERT" "TLS_KEY" "PEER_CERT" "PEER_KEY" "PEER_CA" }}
+  {{- if and (hasKey $env (print "TIDEMARK_" $name)) (not (get $env (print "TIDEMARK_" $name))) }}
+    {{- fail (printf "env.TIDEMARK_%s is empty: remove it, or name a file" $name) }}
+  {{- end }}
+{{- end }}
+{{- $guards := dict "TIDEMARK_TOKENS" "authSecret" "TIDEMARK_ACL" "authSecret" "TIDEMARK_PEER_CA" "peerSecret" }}
+{{- range list "insecure" "allowAnonymous" "kafkaAllowAnonymous" "peerAllowAnonymous" }}
+  {{- $_ := set $guards (print "TIDEMARK_" (snakecase . | upper)) . }}
+{{- end }}
+{{- range $name, $value := $guards }}
+  {{- if and (hasKey $own $name) (ne (get $env $name) (get $own $name)) }}
+    {{- fail (printf "env.%s contradicts %s: remove it from env" $name $value) }}
+  {{- end }}
+{{- end }}
+{{- $identifies := or $env.TIDEMARK_TOKENS $env.TIDEMARK_CLIENT_CA }}
+{{- $wanted := list }}
+{{- if not (or $v.tlsSecret $v.insecure) }}
+  {{- $wanted = append $wanted "set tlsSecret, or insecure=true for clients without TLS" }}
+{{- end }}
+{{- if not (or $identifies $v.allowAnonymous) }}
+  {{- $wanted = append $wanted "set authSecret, or allowAnonymous=true to let anyone in over gRPC and HTTP" }}
+{{- end }}
+{{- if not (or $identifies $v.kafkaAllowAnonymous (eq (toString $env.TIDEMARK_KAFKA_LISTEN) "off")) }}
+  {{- $wanted = append $wanted "set authSecret, or kafkaAllowAnonymous=true to let any Kafka client in" }}
+{{- end }}
+{{- if not (or $env.TIDEMARK_PEER_CERT $v.peerAllowAnonymous) }}
+  {{- $wanted = append $wanted "set peerSecret, or peerAllowAnonymous=true to let anyone act as a member" }}
+{{- else if and $env.TIDEMARK_PEER_CERT $v.peerAllowAnonymous }}
+  {{- $wanted = append $wanted "peerAllowAnonymous contradicts peerSecret: set only one of them" }}
+{{- end }}
+{{- with $wanted }}
+  {{- fail (join "; " .) }}
+{{- end }}
+{{- end }}
+
 {{- define "tidemark.checkEnv" -}}
 {{- $v := .Values }}
 {{- $own := include "tidemark.ownEnv" . | fromYaml }}
@@ -44,7 +80,7 @@
 {{- range $name, $value := $env }}
   {{- $unused := not (contains (printf "$(%s)" $name) (toJson $env)) }}
   {{- $meant := print "TIDEMARK_" (upper $name | replace "-" "_") }}
-  {{- if and $unused (hasPrefix "TIDEMARK" (upper $name)) (not (has $name $known)) }}
+  {{- if and (or $unused (hasPrefix "TIDEMARK_" $name)) (hasPrefix "TIDEMARK" (upper $name)) (not (has $name $known)) }}
     {{- fail (printf "env.%s has no effect: variables.txt in the chart lists the names" $name) }}
   {{- else if and $unused (has $meant $known) }}
     {{- fail (printf "env.%s has no effect, want %s" $name $meant) }}
@@ -67,7 +103,7 @@
 {{- else if and $v.advertisedHost (not (contains (toString $v.advertisedHost) (print $env.TIDEMARK_ADVERTISE $env.TIDEMARK_KAFKA_ADVERTISE))) }}
   {{- fail "advertisedHost has no effect with env.TIDEMARK_ADVERTISE and env.TIDEMARK_KAFKA_ADVERTISE" }}
 {{- end }}
-{{- range $value := list "replicationFactor" "insecure" "peerCert" "peerKey" }}
+{{- range $value := list "replicationFactor" "peerCert" "peerKey" }}
   {{- $name := print "TIDEMARK_" (snakecase $value | upper) }}
   {{- $chosen := and (get $v $value) (not (has (get $v $value) (list "tls.crt" "tls.key"))) }}
   {{- if and $chosen (ne (get $env $name) (get $own $name | toString)) }}

@@ -37,9 +37,11 @@ TIDEMARK_PEER_KEY: /etc/tidemark/peer/{{ .peerKey }}
 TIDEMARK_TOKENS: /etc/tidemark/auth/tokens
 TIDEMARK_ACL: /etc/tidemark/auth/acl.json
 {{- end }}
-{{- if .insecure }}
-TIDEMARK_INSECURE: true
-{{- end }}
+# These are set even if they are false, so that a file of TIDEMARK_CONFIG cannot open a port.
+TIDEMARK_INSECURE: {{ .insecure | default false }}
+TIDEMARK_ALLOW_ANONYMOUS: {{ .allowAnonymous | default false }}
+TIDEMARK_KAFKA_ALLOW_ANONYMOUS: {{ .kafkaAllowAnonymous | default false }}
+TIDEMARK_PEER_ALLOW_ANONYMOUS: {{ .peerAllowAnonymous | default false }}
 {{- if .replicationFactor }}
 TIDEMARK_REPLICATION_FACTOR: {{ .replicationFactor }}
 {{- end }}
