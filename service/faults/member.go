@@ -30,7 +30,9 @@ type member struct {
 	name string
 	host
 
-	program     string // of the next start
+	program     string   // of the next start
+	clientFlags []string // of the next start
+	peerFlags   []string // of the next start in a cluster
 	data        string
 	descriptors int      // the limit of the next start; 0 leaves it as it is
 	joined      bool     // the cluster has it
@@ -75,6 +77,8 @@ func (r *rig) prepare(n int) {
 	for i := 1; i <= n; i++ {
 		m := &member{name: fmt.Sprint("m", i), host: host{namespace: fmt.Sprint("host", i), ip: fmt.Sprintf("10.0.%d.2", i)}}
 		m.program, m.data = r.program, filepath.Join(r.dir, m.name)
+		m.clientFlags = []string{"--allow-anonymous", "--kafka-allow-anonymous"}
+		m.peerFlags = []string{"--peer-allow-anonymous"}
 		r.connect(m, fmt.Sprintf("10.0.%d.1", i))
 		var err error
 		m.client, err = client.New(m.address(), &client.Options{Pinned: true, RetryFor: -1, NoIdempotence: true})
@@ -88,8 +92,7 @@ func (r *rig) begin(n int) {
 	if r.members == nil {
 		r.prepare(n)
 	}
-	r.found(r.members[0])
-	r.createLogs(1 << 20)
+	r.foundWithLogs(r.members[0])
 	for _, m := range r.members[1:n] {
 		r.add(m)
 	}
@@ -110,9 +113,19 @@ func (r *rig) beginIdle() {
 
 func (r *rig) found(m *member) {
 	m.joined = true
-	r.launch(m, "--peer-listen", m.peerAddress(), "--bootstrap")
+	r.launch(m, append(m.inCluster(), "--bootstrap")...)
 	r.awaitAnswer(m)
 	r.await("the first leader", func() bool { status, _ := ask(m.client.Status); return status.GetLeaderId() != "" })
+}
+
+// foundWithLogs founds a cluster of one, with the logs of the load. Such a cluster takes clients only if
+// it has begun as a single server.
+func (r *rig) foundWithLogs(m *member) {
+	r.launch(m)
+	r.awaitAnswer(m)
+	r.stop(m)
+	r.found(m)
+	r.createLogs(1 << 20)
 }
 
 // createLogs creates the logs of the load.
@@ -157,18 +170,27 @@ func (r *rig) launch(m *member, flags ...string) {
 	if m.descriptors > 0 {
 		enter = append(enter, "prlimit", fmt.Sprint("--nofile=", m.descriptors))
 	}
-	cmd := exec.Command("nsenter", slices.Concat(enter, []string{m.program, "serve",
-		"--name", m.name, "--data", m.data, "--listen", m.address(), "--kafka-listen", m.ip + ":" + kafkaPort,
-		"--insecure", "--reserve", "0"}, r.flags, flags)...)
+	cmd := exec.Command("nsenter", slices.Concat(enter, []string{m.program, "serve"}, r.serveFlags(m), flags)...)
 	p, err := daemon.Start(cmd, filepath.Join(r.dir, m.name+".log"))
 	r.must(err)
 	m.process = &process{Process: p}
 }
 
+func (r *rig) serveFlags(m *member) []string {
+	return slices.Concat([]string{
+		"--name", m.name, "--data", m.data, "--listen", m.address(), "--kafka-listen", m.ip + ":" + kafkaPort, "--insecure", "--reserve", "0",
+	}, m.clientFlags, r.flags)
+}
+
+// inCluster returns the flags that make a server a member.
+func (m *member) inCluster() []string {
+	return append([]string{"--peer-listen", m.peerAddress()}, m.peerFlags...)
+}
+
 // spawn starts servers, and does not wait.
 func (r *rig) spawn(members ...*member) {
 	for _, m := range members {
-		r.launch(m, "--peer-listen", m.peerAddress())
+		r.launch(m, m.inCluster()...)
 	}
 }
 

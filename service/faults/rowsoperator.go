@@ -20,8 +20,7 @@ import (
 // them. The row has no load, since a loss is certain, and the checker would report it.
 func rollbacks(r *rig) {
 	r.prepare(3)
-	r.found(r.members[0])
-	r.createLogs(1 << 20)
+	r.foundWithLogs(r.members[0])
 	r.add(r.members[1])
 	r.add(r.members[2])
 	for round := range r.scaled(8) + 1 {
@@ -178,7 +177,8 @@ func replacements(r *rig) {
 	r.finish()
 }
 
-// upgrades starts a cluster on an earlier release, and upgrades it under load.
+// upgrades starts a cluster on an earlier release, and upgrades it under load. Its founder has kept --bootstrap.
+// Before each restart, "config check" must name the steps that the flags need.
 // Kafka's consumer protocol and its transactions must be refused until the last member is upgraded, and work from then on.
 // Then the leaders must spread, and a log from the earlier release moves. If that release has both features, the cluster goes back to it.
 func upgrades(r *rig) {
@@ -186,14 +186,15 @@ func upgrades(r *rig) {
 	r.widen(6)
 	r.prepare(3)
 	for _, m := range r.members {
-		m.program = r.old
+		r.goBack(m)
 	}
 	r.beginIdle()
+	r.members[0].peerFlags = []string{"--bootstrap"}
 	r.startLoad()
 	r.settle()
 	r.hold(r.between(2, 3))
 	mustRefuse := !r.offersConsumerProtocol(r.members[0])
-	r.changeProgram(r.program, "is upgraded", func(m *member) {
+	r.changeProgram(r.upgrade, "is upgraded", func(m *member) {
 		if mustRefuse {
 			r.refusesConsumerProtocol(m)
 			r.refusesTransactions(m)
@@ -210,19 +211,58 @@ func upgrades(r *rig) {
 	r.awaitMoves()
 	r.awaitEven("with a replication factor of 2 and a drain")
 	if !mustRefuse { // otherwise the earlier release lacks the format
-		r.changeProgram(r.old, "has gone back", func(*member) {})
+		r.changeProgram(r.goBack, "has gone back", func(*member) {})
 		r.servesConsumerProtocol()
 		r.servesTransactions()
 	}
 	r.finish()
 }
 
-// changeProgram restarts one member after another with a program. The first two lead when their turn comes; one stops as
-// planned, and the other is killed. After each restart, each member leads once. While the versions differ, it calls
-// whileMixed with the restarted member as the leader.
-func (r *rig) changeProgram(program, done string, whileMixed func(*member)) {
+// goBack gives the next start the earlier release, and its flags.
+func (r *rig) goBack(m *member) {
+	m.program = r.old
+	m.clientFlags = nil
+	m.peerFlags = nil
+}
+
+// upgrade gives the next start this release. It runs "config check" on the flags of the running server, and
+// takes only the steps that it names.
+func (r *rig) upgrade(m *member) {
+	m.program = r.program
+	check := func() error {
+		_, err := execute(patience, r.program, slices.Concat([]string{"config", "check"}, r.serveFlags(m), m.inCluster())...)
+		return err
+	}
+	refusal := check()
+	if refusal == nil {
+		r.fatal("config check takes the old flags of %s", m.name)
+	}
+	_, said, _ := strings.Cut(refusal.Error(), "\n") // the first line has the flags
+	var steps []string
+	for flag, flags := range map[string]*[]string{
+		"--allow-anonymous": &m.clientFlags, "--kafka-allow-anonymous": &m.clientFlags, "--peer-allow-anonymous": &m.peerFlags,
+	} {
+		if strings.Contains(said, flag) {
+			*flags = append(*flags, flag)
+			steps = append(steps, "add "+flag)
+		}
+	}
+	if strings.Contains(said, "Remove --bootstrap") {
+		m.peerFlags = slices.DeleteFunc(m.peerFlags, func(flag string) bool { return flag == "--bootstrap" })
+		steps = append(steps, "remove --bootstrap")
+	}
+	slices.Sort(steps)
+	r.must(check())
+	r.bar(!slices.Contains(m.peerFlags, "--bootstrap"), "config check names the steps for %s: %s", m.name, strings.Join(steps, ", "))
+}
+
+// changeProgram restarts one member after another, with the program that choose gives it. The first two lead when their turn
+// comes; one stops as planned, and the other is killed. After each restart, each member leads once. While the versions differ,
+// it calls whileMixed with the restarted member as the leader.
+func (r *rig) changeProgram(choose func(*member), done string, whileMixed func(*member)) {
 	for i, at := range r.random.Perm(len(r.members)) {
 		m := r.members[at]
+		choose(m)
 		if i < 2 {
 			r.tidemark("transfer", m.name)
 		}
@@ -233,7 +273,6 @@ func (r *rig) changeProgram(program, done string, whileMixed func(*member)) {
 			} else {
 				r.stop(m)
 			}
-			m.program = program
 			r.start(m)
 			r.settle()
 			r.awaitHealth()
