@@ -113,7 +113,7 @@ func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 
 	r = r.WithContext(context.WithValue(r.Context(), callKey{}, c))
 	r.Body = meteredBody{r.Body, c}
-	s.mux.ServeHTTP(watchedWriter{w, c}, r)
+	s.dispatch(watchedWriter{w, c}, r)
 }
 
 func (c *call) finish(began time.Time) {

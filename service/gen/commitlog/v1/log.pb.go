@@ -275,7 +275,7 @@ func (ErrorInfo_Reason) EnumDescriptor() ([]byte, []int) {
 }
 
 // ProducerRef makes an append safe to repeat. A partition remembers the last five batches of a
-// producer, and knows a batch by its sequence and its number of records, not by its content.
+// producer. It refuses other records with the sequence of one of them.
 type ProducerRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`             // any number above 0, preferably random; each principal has its own ids
