@@ -25,44 +25,86 @@ func (c *statusCommand) Run(t *tool) error {
 		if err != nil {
 			return err
 		}
-		rows := []string{"Server\t" + c.Server, "Id\t" + status.ServerId}
-		if len(status.Members) > 0 {
-			rows = []string{"Cluster\t" + status.ClusterId, "Seen from\t" + status.MemberId, "Coordinator\t" + cmp.Or(status.LeaderId, "none")}
+		if isEmptyMember(status) && strings.Contains(c.Server, ",") {
+			hasShown, err := c.showCluster(t)
+			if hasShown {
+				return err
+			}
 		}
-		rows = append(rows, "Version\t"+status.Version, "Replication\t"+status.Replication)
-		if status.LeaderId != "" { // otherwise the call might wait for one
-			logs, err := server.ListLogs(t.ctx, "")
+		return c.show(t, server, status)
+	})
+}
+
+// isEmptyMember reports whether a server is set up for a cluster, and belongs to none yet.
+func isEmptyMember(status *client.Status) bool {
+	return status.Replication != "none" && len(status.Members) == 0
+}
+
+// showCluster shows the status from the first address that belongs to a cluster, and reports whether there is one.
+func (c *statusCommand) showCluster(t *tool) (hasShown bool, err error) {
+	var waiting []string
+	for address := range strings.SplitSeq(c.Server, ",") {
+		one := c.remote
+		one.Server = strings.TrimSpace(address)
+		one.RetryFor = 0 // the next address may answer
+		err = one.call(func(server *client.Client) error {
+			status, err := server.Status(t.ctx)
 			if err != nil {
 				return err
 			}
-			var bytes uint64
-			for _, log := range logs {
-				for _, p := range log.Partitions {
-					bytes, status.Failed = bytes+p.Bytes, cmp.Or(status.Failed, p.Error)
-				}
+			if isEmptyMember(status) {
+				waiting = append(waiting, fmt.Sprintf("the server at %s is empty, and waits for \"tidemark members add\"", one.Server))
+				return nil
 			}
-			rows = append(rows, fmt.Sprintf("Logs\t%d, with %s", len(logs), size(bytes)))
+			hasShown = true
+			status.Notices = append(status.Notices, waiting...)
+			return c.show(t, server, status)
+		})
+		if hasShown {
+			break
 		}
-		if status.Moves > 0 {
-			rows = append(rows, fmt.Sprintf("Moves\t%d; \"tidemark rebalance --show\" lists them", status.Moves))
+	}
+	return hasShown, err
+}
+
+func (c *statusCommand) show(t *tool, server *client.Client, status *client.Status) error {
+	rows := []string{"Server\t" + c.Server, "Id\t" + status.ServerId}
+	if len(status.Members) > 0 {
+		rows = []string{"Cluster\t" + status.ClusterId, "Seen from\t" + status.MemberId, "Coordinator\t" + cmp.Or(status.LeaderId, "none")}
+	}
+	rows = append(rows, "Version\t"+status.Version, "Replication\t"+status.Replication)
+	if status.LeaderId != "" { // otherwise the call might wait for one
+		logs, err := server.ListLogs(t.ctx, "")
+		if err != nil {
+			return err
 		}
-		problems := slices.Concat(clusterProblems(status), status.Warnings)
-		if status.Failed != "" {
-			problems = slices.Insert(problems, 0, status.Failed)
+		var bytes uint64
+		for _, log := range logs {
+			for _, p := range log.Partitions {
+				bytes, status.Failed = bytes+p.Bytes, cmp.Or(status.Failed, p.Error)
+			}
 		}
-		rows = append(rows, "Health\t"+cmp.Or(strings.Join(problems, "\n\t"), "good"))
-		if notices := noticesOf(status); len(notices) > 0 {
-			rows = append(rows, "Notices\t"+strings.Join(notices, "\n\t"))
-		}
-		text := columns(rows...)
-		if len(status.Members) > 0 {
-			text += "\n\n" + memberTable(status)
-		}
-		if t.put(status, "%s", text); len(problems) > 0 {
-			return exit(exitError)
-		}
-		return nil
-	})
+		rows = append(rows, fmt.Sprintf("Logs\t%d, with %s", len(logs), size(bytes)))
+	}
+	if status.Moves > 0 {
+		rows = append(rows, fmt.Sprintf("Moves\t%d; \"tidemark rebalance --show\" lists them", status.Moves))
+	}
+	problems := slices.Concat(clusterProblems(status), status.Warnings)
+	if status.Failed != "" {
+		problems = slices.Insert(problems, 0, status.Failed)
+	}
+	rows = append(rows, "Health\t"+cmp.Or(strings.Join(problems, "\n\t"), "good"))
+	if notices := noticesOf(status); len(notices) > 0 {
+		rows = append(rows, "Notices\t"+strings.Join(notices, "\n\t"))
+	}
+	text := columns(rows...)
+	if len(status.Members) > 0 {
+		text += "\n\n" + memberTable(status)
+	}
+	if t.put(status, "%s", text); len(problems) > 0 {
+		return exit(exitError)
+	}
+	return nil
 }
 
 func noticesOf(status *client.Status) (notices []string) {
