@@ -63,23 +63,26 @@ archives the queue, run that first, or the archive gets a gap.`,
 				}
 				return exitSound, t.out.put(deletedLine{Consumer: consumer, Lag: lag})
 			}
-			isServer := kind.IsServer(t.outside.FS(), args[0])
-			if isServer {
-				t.nameOpenLogs(args[0])
+			server := kind.ServerOf(t.outside.FS(), args[0])
+			if kind.IsServer(t.outside.FS(), args[0]) {
+				server = args[0]
+				t.nameOpenLogs(server)
 			}
 			dropped, err := t.outside.Drop(args[0])
 			if err != nil {
 				return exitError, fmt.Errorf("drop: %w", againWithSpace(err))
 			}
-			return exitSound, t.out.put(dropLine{Dir: args[0], Dropped: dropped, isServer: isServer})
+			return exitSound, t.out.put(dropLine{Dir: args[0], Dropped: dropped, server: server})
 		}
 	},
 }
 
-// nameOpenLogs says which logs of a server were not closed, before they lose their journal.
+// nameOpenLogs says which logs of a server were not closed and lack their journal, before drop gives it up.
 func (t *tool) nameOpenLogs(root string) {
 	for _, log := range kind.Journal.Dependents(t.outside.FS(), filepath.Join(root, journal.Dir)) {
-		fmt.Fprintf(t.out.stderr, "walctl: %s was not closed. Without its journal, it may lack acknowledged records\n", log)
+		if _, err := t.outside.TiedTo(log); err != nil {
+			fmt.Fprintf(t.out.stderr, "walctl: %s was not closed. Without its journal, it may lack acknowledged records\n", log)
+		}
 	}
 }
 
@@ -88,16 +91,16 @@ type dropLine struct {
 	Dir     string   `json:"dir" doc:"directory of the log"`
 	Dropped bool     `json:"dropped" doc:"false: there was nothing to give up"`
 
-	isServer bool
+	server string // its data directory, if DIR is that or one of its logs
 }
 
 const lostVoteNote = "A raft node among them may have lost its vote. It must join its group again as a new node, " +
 	"and refuses to start until you run walctl accept on its directory."
 
 func (l dropLine) String() string {
-	if l.Dropped && l.isServer {
+	if l.Dropped && l.server != "" {
 		return fmt.Sprintf("the server in %s goes on without the records that only its journal had\n"+
-			"Before you start it, run: tidemark verify %s\n", l.Dir, human.ShellWord(l.Dir))
+			"Before you start it, run: tidemark verify %s\n", l.server, human.ShellWord(l.server))
 	}
 	if l.Dropped {
 		return fmt.Sprintf("gave up the records that only a journal had for %s\nIf it has logs, run walctl verify on each: "+

@@ -48,3 +48,22 @@ func TestDropNamesTheOpenLogsOfAServerAndMakesItsJournal(t *testing.T) {
 	require.Contains(t, walctl(vfs.OS(), "", "drop", "data").errors, filepath.FromSlash(partitionDir)+" was not closed")
 	require.NoError(t, must(journal.Open("data", &journal.Options{MustExist: true})).Close())
 }
+
+func TestDropWarnsOfNoLogThatHasItsJournal(t *testing.T) {
+	leftOpen(t)
+	dropped := walctl(vfs.OS(), "", "drop", "data")
+	require.Contains(t, dropped.out, "nothing to give up")
+	require.Empty(t, dropped.errors)
+}
+
+func TestRepairWithoutTheJournalOfAServerSendsToItsVerify(t *testing.T) {
+	leftOpen(t)
+	name := must(filepath.Glob(partitionDir + "/*.seg"))[0]
+	require.NoError(t, os.WriteFile(name, bytes.Replace(must(os.ReadFile(name)), []byte("damage"), []byte("eamage"), 1), 0o600))
+	require.NoError(t, os.RemoveAll("data/journal"))
+	refused := walctl(vfs.OS(), "", "repair", partitionDir)
+	require.Contains(t, refused.errors, "tidemark verify ")
+	require.NotContains(t, refused.out+refused.errors, "journal.Open")
+	walctl(vfs.OS(), "", "drop", "data")
+	require.Contains(t, walctl(vfs.OS(), "", "repair", partitionDir).out, "repaired: ")
+}

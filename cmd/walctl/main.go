@@ -38,8 +38,11 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stage"
 	"github.com/tidemark/tidemark/internal/format/codec"
+	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/journal"
 )
 
@@ -92,7 +95,7 @@ func runOn(ctx context.Context, fsys vfs.FS, args []string, stdin io.Reader, std
 	if err == nil {
 		return exit
 	}
-	fmt.Fprintf(stderr, "walctl: the log may lack its newest records, since its journal cannot be read: %v\n", err)
+	fmt.Fprintf(stderr, "walctl: the log may lack its newest records, since its journal cannot be read: %v\n", t.withRemedy(err))
 	if exit == exitError || exit == exitCorrupt || exit == exitInterrupted {
 		return exit
 	}
@@ -204,13 +207,20 @@ func (t *tool) run(args []string) int {
 		fmt.Fprintln(t.out.stderr, "walctl: interrupted")
 		return exitInterrupted
 	}
-	fmt.Fprintf(t.out.stderr, "walctl: %v\n", withRemedy(err))
+	fmt.Fprintf(t.out.stderr, "walctl: %v\n", t.withRemedy(err))
 	return exitOf(err)
 }
 
 // withRemedy adds what the user of walctl can do about an error of the library.
-func withRemedy(err error) error {
+func (t *tool) withRemedy(err error) error {
 	switch {
+	case errors.Is(err, wal.ErrNeedsJournal):
+		for _, dir := range t.words[1:] {
+			if server := kind.ServerOf(t.fsys, dir); server != "" {
+				return fmt.Errorf("%s was not closed, and its journal is lost. Deal with the journal first. This says how: tidemark verify %s",
+					dir, human.ShellWord(server))
+			}
+		}
 	case errors.Is(err, codec.ErrNoKeys):
 		return fmt.Errorf("%w: pass -keys FILE", err)
 	case errors.Is(err, codec.ErrPlain):

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -370,4 +371,52 @@ func TestBadSectorCostsOnlyTheOffsetsThatVerifyNames(t *testing.T) {
 		hidden += records - len(dumped)
 	}
 	require.GreaterOrEqual(t, hidden, records)
+}
+
+// dropAsAdvised is the "walctl drop" in the advice of a finding.
+func (r *rig) dropAsAdvised(f Finding, dir string) {
+	require.True(r.t, strings.HasSuffix(f.Advice, "walctl drop "+human.ShellWord(dir)), f.Advice)
+	outside := journal.NewOutside(nil)
+	defer outside.Close()
+	_, err := outside.Drop(dir)
+	require.NoError(r.t, err)
+}
+
+func TestVerifyBlamesOnlyTheLogThatHasMissedTheDropOfItsJournal(t *testing.T) {
+	need.Programs(t, "sh", "find")
+	r, _ := crashedAfter(t, 1, 0)
+	far := filepath.Join(t.TempDir(), "far")
+	require.NoError(t, os.Rename(r.path(".."), far+".unmounted"))
+	require.NoError(t, os.Symlink(far, r.path("..")))
+	require.NoError(t, os.RemoveAll(filepath.Join(r.options.Dir, journalName)))
+	r.giveUpJournal()
+	require.NoError(t, os.Rename(far+".unmounted", far))
+	r.open()
+	r.create("near", nil)
+	_, err := try(partitionOf(t, r.Engine, "near"), batchAt(0, 1), Conditions{})
+	require.NoError(t, err)
+
+	reports := r.verifyAll() // the logs are open, as after a crash
+	require.Empty(t, reports[0].Findings, "the journal is sound")
+	require.Empty(t, reports[2].Findings)
+	require.Equal(t, Damaged, reports[1].Verdict)
+	require.NoError(t, r.Close())
+	r.dropAsAdvised(reports[1].Findings[0], r.path("wal"))
+	r.open()
+	r.holds(0, 3)
+	require.NoError(t, checkValues(partitionOf(t, r.Engine, "near"), 0, 1))
+	require.Equal(t, Sound, r.verifyPartition(0).Verdict)
+
+	r.obey(r.Status(ctx).Notices[0], `find .*`)
+	require.Empty(t, r.Status(ctx).Notices, "the command has missed the linked log")
+}
+
+func TestVerifyAdvisesNoRepairWhileTheJournalIsLost(t *testing.T) {
+	r, _ := crashedAfter(t, 1, 0)
+	r.flip(0)
+	require.NoError(t, os.RemoveAll(filepath.Join(r.options.Dir, journalName)))
+	reports := r.verifyAll()
+	require.NotContains(t, fmt.Sprint(reports), "walctl repair")
+	r.dropAsAdvised(reports[0].Findings[0], r.options.Dir)
+	require.Contains(t, r.verifyPartition(0).Findings[0].Advice, "walctl repair "+human.ShellWord(r.path("wal")))
 }

@@ -55,6 +55,16 @@ func (o *Outside) FS() wal.FS { return outsideFS{o.journals.FS(), o} }
 // Reads go on without the rest of that journal, so the logs may lack their newest records.
 func (o *Outside) Err() error { return o.journals.Err() }
 
+// TiedTo returns the root of the journal with which the log in dir is open, or was left open. It returns "" for a log
+// that needs no journal. If that journal is missing, or the log had another path, the error is [wal.ErrNeedsJournal].
+func (o *Outside) TiedTo(dir string) (root string, err error) {
+	dir, err = o.base.Abs(dir)
+	if err != nil {
+		return "", err
+	}
+	return redo.MarkedRoot(o.base, dir)
+}
+
 // Missing returns the paths of the segments for which the journal in root has records, and that are gone or replaced.
 // Their logs lack acknowledged records, even if they look whole. If the journal cannot be read, see [Outside.Err].
 func (o *Outside) Missing(root string) (paths []string) {

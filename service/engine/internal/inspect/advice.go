@@ -59,6 +59,11 @@ func (d *directory) withoutJournalAdvice() string {
 		"As the server's user, run this, and verify again: " + command
 }
 
+// dropAdvice is for one log that is separated from records in a journal.
+func dropAdvice(dir string) string {
+	return fmt.Sprintf("%s\nOr give up those records: walctl drop %s", restoreAdvice, human.ShellWord(dir))
+}
+
 // unknownAdvice is for the files of a log or a partition that the meta log lacks.
 func unknownAdvice(logID uint64, dir string) string {
 	return fmt.Sprintf("%s\nOr give up those files, and all else that a newer meta log had. First save each of their partitions with "+

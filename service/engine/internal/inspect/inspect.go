@@ -95,6 +95,15 @@ func (r *Report) add(f Finding) {
 	r.Verdict, r.Findings = max(r.Verdict, f.Verdict), append(r.Findings, f)
 }
 
+// addFirst adds findings whose advice comes before that of the others.
+func (r *Report) addFirst(found ...Finding) {
+	later := r.Findings
+	r.Findings = nil
+	for _, f := range slices.Concat(found, later) {
+		r.add(f)
+	}
+}
+
 // Verify is engine.Verify. It reads the write-ahead logs through on; nil means the operating system.
 func Verify(ctx context.Context, on wal.FS, dir string, codec *wal.Codec, progress func(done, total int64)) ([]Report, error) {
 	d, err := openDirectory(on, dir, codec)
@@ -123,11 +132,12 @@ func Verify(ctx context.Context, on wal.FS, dir string, codec *wal.Codec, progre
 			return nil, err
 		}
 		c.checkClaim()
+		d.putJournalFirst(&c.report, c.Location)
 		done += c.size
 	}
 	progress(done, total)
 
-	if err := d.Err(); err != nil && !d.lacksJournal { // a partition was left open with another journal or path
+	if err := d.errOfJournal(); err != nil && !d.lacksJournal {
 		head.add(d.journalFinding(err))
 	}
 	if d.claims != nil && !d.lacksJournal {
@@ -342,9 +352,9 @@ func (d *directory) verifyMeta() (Report, []*pb.LogCommand) {
 
 // verifyJournal adds the findings about the journal to the report on the meta log, and what they mean for that log.
 func (d *directory) verifyJournal(head *Report) {
-	for _, f := range d.readJournal() {
-		head.add(f)
-	}
+	ofJournal := d.readJournal()
+	d.putJournalFirst(head, d.Meta())
+	head.addFirst(ofJournal...)
 	d.checkNotAwaited(head, d.Meta())
 	if plan, err := recovery.Examine(recovery.Config{FS: d.FS(), Dir: head.Dir, Live: true}); err == nil && plan.Exists { // verifyMeta reports the rest
 		d.checkLosses(head, d.Meta(), plan, fmt.Sprint("LSN ", plan.Report.Last+1))

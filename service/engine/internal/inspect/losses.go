@@ -6,8 +6,8 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
@@ -43,9 +43,9 @@ func (d *directory) readJournal() []Finding {
 	case plan == nil:
 	case plan.Refusal() != nil:
 		found.add(d.journalFinding(plan.Refusal()))
-	case errors.Is(d.Err(), wal.ErrNeedsJournal):
+	case d.isJournalForeign():
 		found.add(Finding{Verdict: Damaged, Problem: d.JournalDir() + " is not the one with which the meta log was left open", Advice: restoreAdvice})
-	case d.Err() != nil:
+	case d.errOfJournal() != nil:
 		found.add(d.journalFinding(d.Err()))
 	}
 	for i, f := range found.Findings {
@@ -56,6 +56,56 @@ func (d *directory) readJournal() []Finding {
 		}
 	}
 	return found.Findings
+}
+
+// errOfJournal returns the first error from the read of the journal. It leaves out that of a log that lacks its journal.
+func (d *directory) errOfJournal() error {
+	if errors.Is(d.Err(), wal.ErrNeedsJournal) {
+		return nil
+	}
+	return d.Err()
+}
+
+// isSeparated reports whether a log was left open with another journal, or under another path.
+func (d *directory) isSeparated(walDir string) bool {
+	_, err := d.TiedTo(walDir)
+	return errors.Is(err, wal.ErrNeedsJournal)
+}
+
+// isJournalForeign reports whether the journal fits neither the meta log nor any partition. If it fits one, it may have
+// the newest records of that log, and no advice may give it up.
+func (d *directory) isJournalForeign() bool {
+	if !d.isSeparated(d.Meta().WALDir) {
+		return false
+	}
+	for _, log := range d.logsOnDisk() {
+		copies, _, _ := d.Copies(log.LogId) // the check of each partition reports errors
+		for _, held := range copies {
+			if root, _ := d.TiedTo(d.LocateCopy(log, held).WALDir); root != "" {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// putJournalFirst reports a log that lacks its own journal beside a sound one. It also holds back the advice to repair
+// a log, since walctl changes none that waits for its journal.
+func (d *directory) putJournalFirst(r *Report, at storage.Location) {
+	isSeparated := !d.lacksJournal && d.isSeparated(at.WALDir)
+	if isSeparated || d.lacksJournal {
+		for i, f := range r.Findings {
+			if d.Identity().MemberID == 0 && strings.Contains(f.Advice, "walctl repair") {
+				r.Findings[i].Advice = journalFirst
+			}
+		}
+	}
+	if isSeparated {
+		r.addFirst(Finding{
+			Verdict: Damaged, Advice: dropAdvice(at.WALDir),
+			Problem: at.Name + " was left open with another journal or path, so it may lack its newest records",
+		})
+	}
 }
 
 func (d *directory) findAwaited() {
@@ -128,7 +178,7 @@ func (d *directory) checkStrayRecords(head *Report, checks []*partitionCheck) {
 	for _, dir := range slices.Sorted(maps.Keys(strays)) {
 		head.add(Finding{
 			Verdict: Damaged, Problem: "the journal has acknowledged records for " + dir + ", which is missing, and is not in the meta log",
-			Advice: fmt.Sprintf("%s\nOr give up those records: walctl drop %s", restoreAdvice, human.ShellWord(dir)),
+			Advice: dropAdvice(dir),
 		})
 	}
 }

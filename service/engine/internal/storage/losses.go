@@ -118,8 +118,12 @@ func (d *Dir) HasGivenUp(p Location) bool {
 func (d *Dir) LossNotice() string {
 	for _, at := range d.losses.sorted() {
 		if loss := d.AcceptedLoss(at); loss != "" {
-			return fmt.Sprintf("%s; tidemark verify lists all such losses. Once the clients are reset, end this notice with: find %s -name %s -delete",
-				loss, human.ShellWord(d.Path+string(filepath.Separator)), lossName)
+			root, err := filepath.Abs(d.Path) // the operator's shell has another working directory
+			if err != nil {
+				root = d.Path
+			}
+			return fmt.Sprintf("%s; tidemark verify lists all such losses. Once the clients are reset, end this notice with: find -L %s -name %s -exec rm {} +",
+				loss, human.ShellWord(root), lossName)
 		}
 	}
 	return ""
