@@ -21,7 +21,7 @@ import (
 // BeforeResolve makes the file of --config a source of flags, and notes the mistakes in all sources. Kong calls it.
 func (f *serveFlags) BeforeResolve(line *kong.Context) error {
 	flags := line.Selected().Flags
-	path := line.FlagValue(flags[slices.IndexFunc(flags, func(f *kong.Flag) bool { return f.Name == "config" })]).(string)
+	path := line.FlagValue(flagNamed(line, "config")).(string)
 	f.mistakes = slices.Concat(unknownVariableErrors(), repeatedFlags(line))
 	if path == "" {
 		f.mistakes = append(f.mistakes, emptySettings(line, "", nil)...)
@@ -64,6 +64,12 @@ func repeatedKeys(path string, data []byte) (errs []error) {
 		decoder.Decode(new(json.RawMessage))
 	}
 	return errs
+}
+
+// flagNamed returns a flag that the selected command has.
+func flagNamed(line *kong.Context, name string) *kong.Flag {
+	flags := line.Selected().Flags
+	return flags[slices.IndexFunc(flags, func(f *kong.Flag) bool { return f.Name == name })]
 }
 
 func flagsOfServe() []*kong.Flag { return newParser(new(commands)).Model.Children[0].Flags }

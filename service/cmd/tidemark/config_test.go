@@ -34,6 +34,12 @@ func TestAnEmptySettingStopsTheStart(t *testing.T) {
 	refused(t, "the variable TIDEMARK_CONFIG is empty", "--memory")
 }
 
+func TestARestoreRefusesEmptyKeys(t *testing.T) {
+	tidemark("restore", "backups", "--data=d", "--keys=").fails(t, exitError, "--keys is empty")
+	t.Setenv("TIDEMARK_KEYS", "")
+	tidemark("restore", "backups", "--data=d").fails(t, exitError, "TIDEMARK_KEYS is empty")
+}
+
 func TestAnEmptyValueThatGuardsNothingIsRefusedOnlyIfItOverridesTheFile(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("TIDEMARK_KAFKA_ADVERTISE", "")

@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/alecthomas/kong"
+
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/service/engine"
@@ -24,6 +26,11 @@ import (
 // keysFlag is the flag of the commands that read encrypted files.
 type keysFlag struct {
 	Keys string `env:"TIDEMARK_KEYS" placeholder:"FILE" predictor:"file" help:"The key file of \"serve --keys\"."`
+}
+
+// BeforeResolve refuses an empty value, with which a restore would store plain records. Kong calls it.
+func (keysFlag) BeforeResolve(line *kong.Context) error {
+	return checkNotEmpty(line, flagNamed(line, "keys"), "", nil)
 }
 
 // loadKeys returns the codec for a key file, or nil if path is empty. The codec reads plain data too,

@@ -138,7 +138,7 @@ A SCRAM login fails if the token's line lacks the comment "scram1=...", or if yo
 
 "kafka-configs.sh --describe --entity-type users" lists the names that have SCRAM keys. Kafka's tools cannot change users.
 
-A server with neither --tokens nor --client-ca accepts any PLAIN login, as anonymous. SCRAM fails there, because the server must prove that it knows the password too.`
+A server with neither --tokens nor --client-ca refuses each login. With --kafka-allow-anonymous it accepts any PLAIN login, as anonymous.`
 }
 
 func (c *tokenCommand) Run(t *tool) error {

@@ -56,22 +56,30 @@ func repeatedFlags(line *kong.Context) (errs []error) {
 // A flag with the tag mayBeEmpty guards nothing. It is refused only if it overrides a value of the file at path.
 func emptySettings(line *kong.Context, path string, file map[string]string) (errs []error) {
 	for _, flag := range line.Selected().Flags {
-		inFile, isInFile := file[flag.Name]
-		if flag.Target.Kind() != reflect.String || flag.Tag.Has("mayBeEmpty") && inFile == "" {
+		if flag.Target.Kind() != reflect.String || flag.Tag.Has("mayBeEmpty") && file[flag.Name] == "" {
 			continue
 		}
-		value, isSet := os.LookupEnv(flag.Envs[0])
-		source := "the variable " + flag.Envs[0]
-		if slices.ContainsFunc(line.Path, func(p *kong.Path) bool { return p.Flag == flag }) {
-			value, isSet, source = fmt.Sprint(line.FlagValue(flag)), true, "the flag --"+flag.Name
-		} else if !isSet {
-			value, isSet, source = inFile, isInFile, fmt.Sprintf("the key %q in %s", flag.Name, path)
-		}
-		if isSet && value == "" {
-			errs = append(errs, fmt.Errorf("%s is empty: give it a value, or remove it", source))
+		if err := checkNotEmpty(line, flag, path, file); err != nil {
+			errs = append(errs, err)
 		}
 	}
 	return errs
+}
+
+func checkNotEmpty(line *kong.Context, flag *kong.Flag, path string, file map[string]string) error {
+	value, isSet := os.LookupEnv(flag.Envs[0])
+	source := "the variable " + flag.Envs[0]
+	if slices.ContainsFunc(line.Path, func(p *kong.Path) bool { return p.Flag == flag }) {
+		value, isSet = fmt.Sprint(line.FlagValue(flag)), true
+		source = "the flag --" + flag.Name
+	} else if !isSet {
+		value, isSet = file[flag.Name]
+		source = fmt.Sprintf("the key %q in %s", flag.Name, path)
+	}
+	if isSet && value == "" {
+		return fmt.Errorf("%s is empty: give it a value, or remove it", source)
+	}
+	return nil
 }
 
 // otherVariable matches the variables that no flag has, and that are no mistake. Kubernetes sets some for

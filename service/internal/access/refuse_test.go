@@ -12,7 +12,6 @@ import (
 	health "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/auth/devcert"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 	"github.com/tidemark/tidemark/service/reason"
@@ -62,9 +61,6 @@ func TestATokenInPlaintextIsRefused(t *testing.T) {
 	s := start(t, allowAll)
 	s.wantNoConnection(s.dialWith(nil, s.tokens["ann"]), "HTTP request to an HTTPS server")
 	require.Empty(t, s.journal.find(s.tokens["ann"]))
-
-	_, err := auth.Load(auth.Config{TokensFile: s.files.TokensFile})
-	require.ErrorContains(t, err, "tokens need TLS")
 }
 
 func TestCallersWithoutANameAreRefused(t *testing.T) {

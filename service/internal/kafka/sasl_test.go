@@ -76,10 +76,14 @@ func TestHalfOfSCRAMIsNoLogin(t *testing.T) {
 	w.requireClosed()
 }
 
-func TestAServerWithoutTokensTakesPLAINAndExplainsSCRAM(t *testing.T) {
-	r := simulate(t)
+func TestAServerWithoutTokensRefusesALogin(t *testing.T) {
+	require.Error(t, simulate(t).dial().logIn("anyone", "password"))
+}
+
+func TestAnOpenPortWithoutTokensTakesPLAINAndExplainsSCRAM(t *testing.T) {
+	r := simulate(t, func(o *servertest.Options) { o.Server.KafkaAllowAnonymous = true })
 	w := r.dial()
-	require.NoError(t, w.logIn("anyone", ""))
+	require.NoError(t, w.logIn("anyone", "password"))
 	w.put("default", batchOf("a"))
 	require.ErrorContains(t, r.franz(kgo.SASL(scram.Auth{User: "ann", Pass: "x"}.AsSha512Mechanism())).Ping(r.ctx), "the server has no tokens")
 
