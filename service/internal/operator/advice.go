@@ -12,7 +12,7 @@ var (
 	sendsToVerify  = regexp.MustCompile(`[Rr]un "?tidemark verify`)
 	deniesLoss     = regexp.MustCompile(`(?i)no (acknowledged )?record is lost|loses no record|nothing is lost`)
 	warnsOfReuse   = regexp.MustCompile(`reuse`)
-	warnsOfTorn    = regexp.MustCompile(`aborted records can count as committed|transactions may be torn`)
+	warnsOfTorn    = regexp.MustCompile(`transactions may be torn`)
 	hasAllRecords  = regexp.MustCompile(`has all records`)
 	restoredUpTo   = regexp.MustCompile(`It has the records that were acknowledged before (\S+Z)`)
 	isWholeAgain   = regexp.MustCompile(`(?s)repaired: .*\n(sound|torn): `)
@@ -87,7 +87,7 @@ var sentences = []*sentence{
 
 	// A loss that the operator accepts.
 	says(`Or go on without the journal. Only the logs that this report names as not closed may lose records. `+
-		`New records reuse their offsets, transactions may be torn, and the next backup needs --full. `+
+		`New records reuse their offsets, and transactions may be torn. `+
 		`As the server's user, run this, and verify again: $…`, dropJournal),
 	says(`Or give up those records: $…`, dropJournal),
 	says(`Or give up these offsets and any later ones, which new records then reuse: remove "[…]".`, removeFile),

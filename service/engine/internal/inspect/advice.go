@@ -55,7 +55,7 @@ func (d *directory) withoutJournalAdvice() string {
 		command = fmt.Sprintf("mv %s %s && %s", human.ShellWord(d.JournalDir()), human.ShellWord(aside), command)
 	}
 	return "Or go on without the journal. Only the logs that this report names as not closed may lose records. New records\n" +
-		"reuse their offsets, transactions may be torn, and the next backup needs --full.\n" +
+		"reuse their offsets, and transactions may be torn.\n" +
 		"As the server's user, run this, and verify again: " + command
 }
 

@@ -30,6 +30,6 @@ func (c *partitionCheck) noteTransactions() {
 	hasHad := c.hasTransactions || c.saved.Transactions.LastDecision > 0
 	if hasHad && c.report.Verdict == Damaged {
 		c.report.note("%s has transactions. If you give up its damaged records, "+
-			"their transactions are torn. If one of them is the marker of an abort, aborted records can count as committed.", c.Name)
+			"transactions may be torn. If one of them is a marker, the records of its transaction may be unreadable too.", c.Name)
 	}
 }
