@@ -145,7 +145,7 @@ func (s *settings) retention() string {
 
 // suggestions returns commands to try. They have the files of "certs dev" if those are there.
 func (s *settings) suggestions(program string) string {
-	title, flags, curl, kcat := "Try it in another terminal:", "", "curl", "kcat -b "+quote(s.broker())
+	title, flags, curl, kcat := "Try it in another terminal:", "", s.curl(), "kcat -b "+quote(s.broker())
 	if s.url() != defaultURL {
 		flags = " --server " + quote(s.url())
 	}
@@ -187,6 +187,21 @@ func (s *settings) suggestions(program string) string {
 		lines = append(lines, kcat+" -C -e -t "+server.DefaultLog)
 	}
 	return strings.Join(append(lines, program+" tail"+flags), "\n  ")
+}
+
+// curl returns the words that start curl. In a cluster, it must follow a redirect to the leader.
+func (s *settings) curl() string {
+	if s.peers == nil {
+		return "curl"
+	}
+	words := "curl -L"
+	if s.auth.TokensFile != "" {
+		words = "curl --location-trusted"
+	}
+	if s.auth.CertFile != "" {
+		words += " -A follow" // over HTTP/2, the server does not redirect curl otherwise
+	}
+	return words
 }
 
 func quote(text string) string { return human.ShellWord(text) }
