@@ -102,7 +102,7 @@ func TestMemberThatLagsGivesNoStaleAnswer(t *testing.T) {
 		follower.Isolate()
 		require.Regexp(t, "^201", leader.curl(step.change, " "))
 		follower.Rejoin()
-		require.Regexp(t, "^200 .*"+step.want+"|NOT_LEADER", follower.curl(step.ask, ""))
+		require.Regexp(t, "(?s)^200 .*"+step.want+"|NOT_LEADER", follower.curl(step.ask, ""))
 	}
 	require.Regexp(t, "^400", follower.curl("GET /v1/logs/default/offsets?consistency=strong", ""))
 }

@@ -155,7 +155,7 @@ func (p provocation) start(t *testing.T) *rig {
 	r := startWith(t, waltest.New(512), options)
 	_, err := r.logs.Append(ctx, &pb.AppendRequest{Records: records("first", "second", "third"), Producer: &pb.ProducerRef{Id: 7, Epoch: 1}})
 	require.NoError(t, err)
-	_, err = r.logs.Trim(ctx, &pb.TrimRequest{Before: 1})
+	_, err = r.logs.Trim(ctx, &pb.TrimRequest{Log: "default", Before: 1})
 	require.NoError(t, err)
 	if p.prepare != nil {
 		p.prepare(r)
@@ -368,4 +368,13 @@ func FuzzQuery(f *testing.F) {
 			"Last-Event-ID: "+header, "If-Next-Offset: "+header, "Producer-Id: "+header, "Producer-Sequence: "+header, "X-Request-Id: "+header)
 		require.NotEqual(t, http.StatusInternalServerError, response.StatusCode)
 	})
+}
+
+func TestATrimWithoutANameDropsNothing(t *testing.T) {
+	t.Parallel()
+	r := start(t, server.Config{})
+	r.put("kept")
+	_, err := r.logs.Trim(ctx, &pb.TrimRequest{Before: 1})
+	require.ErrorContains(t, err, "not the name of a log")
+	require.Zero(t, r.stats().Start)
 }

@@ -208,6 +208,13 @@ func (l line) sharesPartition(other line) bool {
 	return *l.Partition == *other.Partition
 }
 
+// hasTimeZero reports whether a Kafka producer has set that time. A plain append would replace it.
+func (l line) hasTimeZero() bool { return l.IsCopy && l.Record.TimestampMs == 0 }
+
+func (l line) mayJoin(first line) bool {
+	return l.sharesPartition(first) && !l.hasTimeZero() && !first.hasTimeZero()
+}
+
 // countingReader counts the bytes that it reads.
 type countingReader struct {
 	io.Reader
@@ -275,7 +282,7 @@ func gather(ctx context.Context, lines <-chan line, batches chan<- []line) {
 				continue
 			}
 			lineSize, lineItems := proto.Size(l.Record), 1+len(l.Record.Headers)
-			if len(batch) > 0 && (size+lineSize > batchBytes || items+lineItems > entry.MaxItems || !l.sharesPartition(batch[0])) {
+			if len(batch) > 0 && (size+lineSize > batchBytes || items+lineItems > entry.MaxItems || !l.mayJoin(batch[0])) {
 				select {
 				case batches <- batch:
 					batch, size, items = nil, 0, 0
@@ -316,11 +323,7 @@ func (a *appender) append(batch []line) error {
 	for i, l := range batch {
 		records[i] = l.Record
 	}
-	log := partitionOf(a.log, partition)
-	offset, err := a.send(log, records)
-	if reason.Of(err) == reason.TooLarge && len(batch) == 1 && batch[0].IsCopy {
-		offset, err = log.AppendCopy(a.ctx, a.expect, records[0])
-	}
+	offset, err := a.send(partitionOf(a.log, partition), batch[0], records)
 	if reason.Of(err) == reason.NoSuchLog && batch[0].IsCopy && n > 0 {
 		return advise(err, "Give the log as many partitions as the old one has, with \"tidemark logs update --partitions\". Or put all records into one, with --partition.")
 	} else if err != nil {
@@ -334,11 +337,20 @@ func (a *appender) append(batch []line) error {
 	return nil
 }
 
-func (a *appender) send(log *client.Log, records []*client.Record) (offset uint64, err error) {
-	if a.expect == nil {
-		return log.Append(a.ctx, records...)
+// send appends the records of a batch that begins with the line first.
+func (a *appender) send(log *client.Log, first line, records []*client.Record) (offset uint64, err error) {
+	switch {
+	case len(records) == 1 && first.hasTimeZero():
+		return log.AppendCopy(a.ctx, a.expect, first.Record)
+	case a.expect == nil:
+		offset, err = log.Append(a.ctx, records...)
+	default:
+		offset, err = *a.expect, log.AppendAt(a.ctx, *a.expect, records...)
 	}
-	return *a.expect, log.AppendAt(a.ctx, *a.expect, records...)
+	if len(records) == 1 && first.IsCopy && reason.Of(err) == reason.TooLarge {
+		return log.AppendCopy(a.ctx, a.expect, first.Record)
+	}
+	return offset, err
 }
 
 // note adds so many records from an offset on to the receipt.

@@ -14,7 +14,7 @@ func TestGroupsLookAsTheGoldenFileSays(t *testing.T) {
 	tidemark("logs", "create", "orders", "--partitions=2").ok(t)
 	tidemark("append", "-l", "orders", "--records", `{"value":"a","timestamp_ms":1000}`, `{"value":"b","timestamp_ms":2000}`, `{"value":"c"}`).ok(t)
 	tidemark("append", "-l", "orders", "-p", "1", "d").ok(t)
-	tidemark("trim", "-l", "orders", "--before=1").ok(t)
+	tidemark("trim", "-l", "orders", "-p0", "--before=1").ok(t)
 	session := transcript(`groups
 		groups reset billing --log orders --to earliest --dry-run
 		groups describe billing
@@ -23,8 +23,8 @@ func TestGroupsLookAsTheGoldenFileSays(t *testing.T) {
 		groups reset billing --log orders --to latest --json
 		groups reset billing --log orders -p 0 --to 2000-01-01T00:00Z
 		groups reset billing --log orders -p 0 --to 1
-		groups reset billing --log orders --to 2
-		groups reset billing --log orders --to 0 --dry-run
+		groups reset billing --log orders -p 1 --to 2
+		groups reset billing --log orders -p 0 --to 0 --dry-run
 		groups reset billing --log order --to 0
 		groups reset billing --log= -p 0 --to 0
 		groups reset billing --log orders --to soon

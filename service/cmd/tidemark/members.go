@@ -327,9 +327,6 @@ func (*memberRemoveCommand) Help() string {
 }
 
 func (c *memberRemoveCommand) dryRun(t *tool) error {
-	if c.Name == "" { // the server would plan a rebalance
-		return errors.New("want the name of a member")
-	}
 	return c.call(func(server *client.Client) error {
 		plan, err := server.Rebalance(t.ctx, &client.RebalanceRequest{DryRun: true, Remove: c.Name})
 		if err != nil {

@@ -115,6 +115,7 @@ func TestEachRecordOfAKafkaProducerCanBeCopied(t *testing.T) {
 	}{
 		"compressed":   {nil, kgo.Record{Key: []byte{}, Value: make([]byte, 1600<<10)}},
 		"above-a-call": {[]string{"--max-record=16MiB"}, kgo.Record{Value: noise}},
+		"time-zero":    {nil, kgo.Record{Timestamp: time.UnixMilli(0)}},
 		"many-headers": {nil, kgo.Record{Headers: make([]kgo.RecordHeader, entry.MaxItems)}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -155,9 +155,6 @@ func (*memberDrainCommand) Help() string {
 const drainEnds = `The drain ends with "tidemark members remove", or with "tidemark rebalance --cancel".`
 
 func (c *memberDrainCommand) Run(t *tool) error {
-	if c.Name == "" { // the server would rebalance all members
-		return errors.New("want the name of a member")
-	}
 	return c.call(func(server *client.Client) error {
 		before, err := server.Status(t.ctx)
 		if err != nil {

@@ -25,7 +25,7 @@ func TestLogsArePlacedRebalancedAndDrained(t *testing.T) {
 	}
 	d.run("logs", "update", "orders", "--replication-factor=0").fails(t, exitError, "cannot go back to all members")
 	d.run("members", "drain", "a").fails(t, exitError, "no other member to go to")
-	d.run("members", "drain", "").fails(t, exitError, "want the name of a member")
+	d.run("members", "drain", "").fails(t, exitError, "is empty")
 	d.run("rebalance", "--show", "--rate=1MiB").fails(t, exitError, "go neither")
 
 	third := c.StartSpare()

@@ -27,7 +27,7 @@ func TestStoredBackupsAndAnEncryptedMemberOpenWhole(t *testing.T) {
 		t.Setenv("TIDEMARK_SERVER", url)
 		tidemark("append", "--expect=3", "four").ok(t)
 		require.Equal(t, "two\nthree\nfour\n", tidemark("read", "--values").ok(t), dir)
-		require.Equal(t, c.kv, tidemark("read", "--log=kv", "--values").ok(t), dir)
+		require.Equal(t, c.kv, tidemark("read", "--log=kv", "--partition=0", "--values").ok(t), dir)
 		require.Equal(t, c.partition, tidemark("read", "--log=kv", "--partition=1", "--values").ok(t), dir)
 		require.Contains(t, tidemark("groups", "describe", "g", "--json").ok(t), `"offset":2`, dir)
 		require.Contains(t, tidemark("producers", "--json").ok(t), `"name":"p"`, dir)

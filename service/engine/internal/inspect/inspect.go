@@ -164,17 +164,9 @@ func Dump(ctx context.Context, on wal.FS, dir string, codec *wal.Codec, log stri
 		return Report{}, err
 	}
 	defer d.Close()
-	listed := d.logsOnDisk()
-	i := slices.IndexFunc(listed, func(c *pb.LogCommand) bool { return c.Log == log })
-	var found *pb.LogCommand
-	if i >= 0 {
-		found = listed[i]
-	} else if m, err := d.loadMeta(); errors.Is(err, wal.ErrKey) {
+	found, err := d.findLog(log)
+	if err != nil {
 		return Report{}, err
-	} else if err != nil {
-		return Report{}, fmt.Errorf("%w; name the log by its directory instead: #1 is %s", err, d.LogDir(1))
-	} else if found = m.Find(log); found == nil {
-		return Report{}, reason.New(reason.NoSuchLog, "there is no log %s", log)
 	}
 	if partition >= int(found.Config.GetPartitions()) {
 		return Report{}, reason.New(reason.NoSuchLog, "log %s has no partition %d in %s", log, partition, dir)
