@@ -38,7 +38,7 @@ type rig struct {
 
 func start(t *testing.T, policy wal.SyncPolicy) *rig {
 	r := &rig{t: t, disk: waltest.New(512)}
-	tail, err := wal.Open("wal", &wal.Options{FS: r.disk.FS(), Sync: policy})
+	tail, err := wal.Open("wal", &wal.Options{FS: r.disk.FS(), Sync: policy, Logger: noLogger})
 	require.NoError(t, err)
 	t.Cleanup(func() { tail.Close() })
 	r.Log, err = Open("runs", tail, pairs, r.options())

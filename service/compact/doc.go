@@ -52,8 +52,8 @@
 // The manifest is a [Manifest] as one line of JSON. A second line has the CRC-32C of the first,
 // without its newline, as eight hex digits.
 //
-// A run is a write-ahead log that starts at LSN 1. Its meta is the name of its directory. Each of its
-// records has four unsigned varints, and then the caller's data:
+// A run is a write-ahead log that starts at LSN 1, unless it has Run.Replaced records. Its meta is the name of
+// its directory. Each of its records has four unsigned varints, and then the caller's data:
 //
 //	first    the first position of the record
 //	count    the number of its positions, with those of dropped items; at least 1

@@ -165,13 +165,14 @@ func (m Manifest) Check(path, owner string, first, last wal.LSN) error {
 	return nil
 }
 
-// sweep removes the runs that the manifest does not name. No run is being written or staged.
+// sweep removes the runs that the manifest does not name, and the replaced records of the others. No run is being written or staged.
 func (l *Log) sweep() error {
 	l.commits.Lock()
 	defer l.commits.Unlock()
 	if len(l.commits.doubtful) > 0 && l.store.save(l.Manifest()) == nil {
 		l.commits.doubtful = nil
 	}
+	l.dropReplaced()
 	names, err := l.store.runs()
 	for _, name := range names {
 		named := slices.ContainsFunc(l.Manifest().Runs, func(r Run) bool { return r.Name == name })
@@ -226,6 +227,9 @@ func (l *Log) swap(added *run, change func(*Manifest)) (dropped []*run, err erro
 	if err == nil {
 		l.commits.doubtful = nil
 		l.current.Store(next)
+		if added != nil && added.rest.Replaced > 0 {
+			l.dropReplaced()
+		}
 		return dropped, l.truncate(next.Tail)
 	}
 	if added == nil {
@@ -253,6 +257,9 @@ func (at *layout) with(added *run, change func(*Manifest)) (next *layout, droppe
 		all, next.End = append(all, added), max(next.End, added.End)
 	}
 	for _, r := range all {
+		if added != nil && r.Name == added.rest.Name {
+			r = &run{Run: added.rest, dir: r.dir, fs: r.fs, log: r.log}
+		}
 		if replaced := added != nil && r != added && added.First < r.End && r.End <= added.End; replaced || r.End <= next.Start {
 			dropped = append(dropped, r)
 		} else {
@@ -261,8 +268,12 @@ func (at *layout) with(added *run, change func(*Manifest)) (next *layout, droppe
 	}
 	slices.SortFunc(next.open, func(a, b *run) int { return cmp.Compare(a.End, b.End) })
 	next.Runs = nil
+	next.Version = version
 	for _, r := range next.open {
 		next.Runs = append(next.Runs, r.Run)
+		if r.Replaced > 0 {
+			next.Version = pieceVersion
+		}
 	}
 	return next, dropped
 }

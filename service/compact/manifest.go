@@ -16,6 +16,7 @@ import (
 
 const (
 	version      = 1
+	pieceVersion = 2 // while a run has replaced records, which a reader of version 1 would take for damage
 	manifestFile = "manifest"
 )
 
@@ -26,7 +27,7 @@ var (
 
 // Manifest says where the records of a log are.
 type Manifest struct {
-	Version int    `json:"version"` // 1
+	Version int    `json:"version"` // 1, or 2 if a run has Replaced records
 	Owner   string `json:"owner"`   // see Options.Owner
 
 	// Start is the lowest position that Trim has left.
@@ -57,13 +58,17 @@ type Run struct {
 	Name    string  `json:"name"` // of its directory
 	First   uint64  `json:"first"`
 	End     uint64  `json:"end"`     // the run covers the positions in [First, End)
-	Records wal.LSN `json:"records"` // their number, which is the LSN of the last one
+	Records wal.LSN `json:"records"` // the LSN of the last one
 	Bytes   int64   `json:"bytes"`   // in its segments
 	Cleaned int64   `json:"cleaned"` // when it was committed, in ms since 1970
 
 	// Tombstone is the time at which the run's oldest tombstone first entered a run, or 0 if it has
 	// none. A tombstone at the last position of all runs does not count.
 	Tombstone int64 `json:"tombstone"`
+
+	// Replaced is the number of records at the front of its log that an earlier run has replaced. They do
+	// not count, and may be gone. It is above 0 only in the middle of a pass with small steps: see Pass.Step.
+	Replaced wal.LSN `json:"replaced,omitempty"`
 }
 
 // Bytes returns the size of all runs.
@@ -117,8 +122,8 @@ func decodeManifest(path string, data []byte) (m Manifest, err error) {
 	if !bytes.Equal(data, withChecksum(line)) {
 		return m, damaged(path, "checksum mismatch")
 	}
-	if err = json.Unmarshal(line, &m); m.Version > version {
-		return m, fmt.Errorf("compact: %s has version %d, want %d: %w", path, m.Version, version, wal.ErrVersion)
+	if err = json.Unmarshal(line, &m); m.Version > pieceVersion {
+		return m, fmt.Errorf("compact: %s has version %d, want at most %d: %w", path, m.Version, pieceVersion, wal.ErrVersion)
 	} else if err != nil {
 		return m, damaged(path, "it is not a manifest")
 	}
@@ -126,7 +131,7 @@ func decodeManifest(path string, data []byte) (m Manifest, err error) {
 }
 
 func (m Manifest) validate(path string) error {
-	if m.Version != version || m.Tail == 0 {
+	if m.Version < version || m.Version > pieceVersion || m.Tail == 0 {
 		return damaged(path, "it is not a manifest")
 	}
 	covered := m.Start

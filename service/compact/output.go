@@ -88,8 +88,7 @@ func (o *output) write() (err error) {
 		}
 		// Under SyncAlways the log might fill its segments with zeros first.
 		options := &wal.Options{
-			FS: o.fs, Codec: r.codec, Sync: wal.SyncNone, MaxRecordSize: maxRecordSize, SegmentSize: min(max(minSegmentSize, r.RunSize/8), maxRecordSize),
-			Logger: noLogger,
+			FS: o.fs, Codec: r.codec, Sync: wal.SyncNone, MaxRecordSize: maxRecordSize, SegmentSize: r.segmentSize(), Logger: noLogger,
 		}
 		if o.log, err = wal.Open(filepath.Join(r.dir, o.Name), options); err != nil {
 			return err
@@ -102,16 +101,19 @@ func (o *output) write() (err error) {
 	return o.log.Sync()
 }
 
+// segmentSize returns that of a new run. A later pass may have room to copy only one segment at a time.
+func (r *round) segmentSize() int64 {
+	return min(max(minSegmentSize, r.RunSize/8), max(syncSize, r.step()/8), maxRecordSize)
+}
+
 // close ends the run at position end, and opens it for reading.
 func (o *output) close(end uint64) (*run, error) {
 	o.addLast(end)
 	if err := o.write(); err != nil {
 		return nil, err
 	}
-	o.End, o.Bytes = end, 0
-	for _, s := range o.log.Segments() {
-		o.Bytes += s.Size
-	}
+	o.End = end
+	o.Bytes = sizeOf(o.log.Segments())
 	// wal.Open reads the whole last segment, and fails if that is damaged. So leave an empty one.
 	if err := cmp.Or(o.log.Rotate(), o.log.Close()); err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"math"
 	"slices"
 	"time"
 
@@ -40,9 +41,14 @@ type Pass struct {
 	MaxKeys int
 
 	// RunSize is the number of bytes that Compact reads before it commits a run and frees them.
-	// Compact raises it to at least a sixteenth of the log. The disk needs room for the records that
-	// survive from about twice as many bytes.
+	// Compact raises it to at least a sixteenth of the log. Without Step, the disk needs room for the
+	// records that survive from about twice as many bytes.
 	RunSize int64
+
+	// Step is optional, and is for a disk with little room. It returns the most bytes that Compact may
+	// read before it frees them, whatever RunSize says. Compact asks again as it goes on. Space comes back
+	// by whole segments, so a step has at least one segment of the tail or of a run.
+	Step func() (bytes int64)
 
 	// Share is the share of the time in which Compact works, above 0 and up to 1. Compact rests in
 	// between, and leaves the disk and the processor to appends. 0 means 1. In an idle process a rest
@@ -169,9 +175,15 @@ func (r *round) run() (err error) {
 			return err
 		}
 	}
+	segments := r.tail.Segments()
 	err = r.eachDirty(r.before, func(lsn wal.LSN, record Record) (bool, error) {
-		if r.out.full() {
-			if err := r.finish(end, lsn); err != nil {
+		var size int64 // of the segment that this record is the first to need
+		for len(segments) > 0 && segments[0].First <= lsn {
+			size = segments[0].Size
+			segments = segments[1:]
+		}
+		if r.out.full() || size > 0 && r.exceedsStep(size) {
+			if err := r.finish(end, lsn, Run{}); err != nil {
 				return false, err
 			}
 		}
@@ -185,7 +197,19 @@ func (r *round) run() (err error) {
 	if err != nil {
 		return err
 	}
-	return r.finish(end, r.before)
+	return r.finish(end, r.before, Run{})
+}
+
+func (r *round) step() int64 {
+	if r.Step == nil {
+		return math.MaxInt64
+	}
+	return r.Step()
+}
+
+// exceedsStep reports whether to commit the output before the round reads size more bytes.
+func (r *round) exceedsStep(size int64) bool {
+	return r.out != nil && r.out.Bytes+r.out.reclaimed+size > r.step()
 }
 
 func (r *round) dirtyBytes() (size int64) {
@@ -263,16 +287,33 @@ func (r *round) eachDirty(before wal.LSN, visit func(wal.LSN, Record) (more bool
 }
 
 func (r *round) copyRun(source *run) error {
-	if r.out.full() {
-		if err := r.finish(source.First, 0); err != nil {
+	for _, p := range source.pieces(r.step()) {
+		if r.out.full() || r.exceedsStep(p.size) {
+			if err := r.finish(p.rest.First, 0, p.rest); err != nil {
+				return err
+			}
+		}
+		r.begin(p.rest.First)
+		if err := r.copyPiece(p); err != nil {
 			return err
 		}
 	}
-	if r.begin(source.First); r.Lost != nil {
-		return r.salvageRun(source)
+	return nil
+}
+
+func (r *round) copyPiece(p piece) error {
+	source := r.runNamed(p.rest.Name)
+	if source == nil { // a Trim has dropped it
+		return nil
+	}
+	if r.Lost != nil {
+		return r.salvagePiece(source, p)
 	}
 	var failed error
-	_, err := source.scan(max(r.Start, r.Manifest().Start), func(record Record) bool {
+	_, err := source.scan(max(r.Start, r.Manifest().Start, p.rest.First), func(record Record) bool {
+		if record.First >= p.end {
+			return false
+		}
 		failed = r.copy(record)
 		return failed == nil
 	})
@@ -343,7 +384,8 @@ func (r *round) begin(first uint64) {
 }
 
 // finish commits the output, which ends at position end. The tail is then needed from LSN keep on.
-func (r *round) finish(end uint64, keep wal.LSN) error {
+// If a run goes on at end, rest describes its remaining part.
+func (r *round) finish(end uint64, keep wal.LSN, rest Run) error {
 	var added *run
 	var reclaimed int64
 	if r.out != nil {
@@ -351,6 +393,7 @@ func (r *round) finish(end uint64, keep wal.LSN) error {
 		if added, err = r.out.close(end); err != nil {
 			return err
 		}
+		added.rest = rest
 		reclaimed, r.out = r.out.reclaimed, nil
 	}
 	err := r.commit(added, func(m *Manifest) {

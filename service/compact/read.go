@@ -111,7 +111,7 @@ func (l *Log) Search(match func(Record) (bool, error)) (position uint64, err err
 	err = l.retry(func(at *layout) error {
 		position = at.Start
 		for _, r := range at.open {
-			lsn, end, err := bisect(1, r.Records+1, r.reader(), match)
+			lsn, end, err := bisect(r.firstLSN(), r.Records+1, r.reader(), match)
 			if err != nil {
 				return err
 			}

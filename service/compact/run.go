@@ -17,7 +17,10 @@ import (
 type run struct {
 	Run
 	dir string
+	fs  wal.FS
 	log *wal.Log
+
+	rest Run // of a new run: the part that it leaves of the next one. Zero at the end of the runs
 
 	// stops are the records at which the last loops have ended. The next loop most often begins there.
 	stops struct {
@@ -36,7 +39,7 @@ type stop struct {
 var noLogger = slog.New(slog.DiscardHandler)
 
 func openRun(dir string, info Run, on wal.FS, codec *wal.Codec) (*run, error) {
-	r := &run{Run: info, dir: filepath.Join(dir, info.Name)}
+	r := &run{Run: info, dir: filepath.Join(dir, info.Name), fs: on}
 	var err error
 	r.log, err = wal.Open(r.dir, &wal.Options{FS: on, Codec: codec, ReadOnly: true, Logger: noLogger})
 	if errors.Is(err, fs.ErrNotExist) {
@@ -55,11 +58,13 @@ func openRun(dir string, info Run, on wal.FS, codec *wal.Codec) (*run, error) {
 // Check returns [wal.ErrCorrupt] unless the log in dir, with that meta and those LSNs, is run r.
 // [Open] calls it, and so may a tool that inspects a log.
 func (r Run) Check(dir string, meta []byte, first, last wal.LSN) error {
-	if string(meta) != r.Name || first != 1 || last != r.Records {
-		return damaged(dir, "it is run %.40q with the LSNs %d to %d, want its own name and 1 to %d", meta, first, last, r.Records)
+	if string(meta) != r.Name || first > r.firstLSN() || last != r.Records {
+		return damaged(dir, "it is run %.40q with the LSNs %d to %d, want its own name and %d to %d", meta, first, last, r.firstLSN(), r.Records)
 	}
 	return nil
 }
+
+func (r Run) firstLSN() wal.LSN { return r.Replaced + 1 }
 
 func closeRuns(runs []*run) {
 	for _, r := range runs {
@@ -75,7 +80,7 @@ func appendRecord(dst []byte, r Record) []byte {
 }
 
 // Decode decodes a record of the log of run r. The result shares the memory of the record. The error
-// is [wal.ErrCorrupt]. Decode is for tools that inspect a log.
+// is [wal.ErrCorrupt]. Decode is for tools that inspect a log, which must skip the LSNs up to r.Replaced.
 func (r Run) Decode(record wal.Record) (Record, error) {
 	var fields [4]uint64
 	data := record.Data
@@ -125,7 +130,7 @@ func (r *run) scan(from uint64, yield func(Record) bool) (finished bool, err err
 // seek returns an LSN at which to start a scan. All earlier records end at or before position.
 func (r *run) seek(position uint64) (wal.LSN, error) {
 	if position <= r.First {
-		return 1, nil
+		return r.firstLSN(), nil
 	}
 	r.stops.Lock()
 	stops := r.stops.at
@@ -136,8 +141,8 @@ func (r *run) seek(position uint64) (wal.LSN, error) {
 		}
 	}
 	// Look for the record after the wanted one. Then damage right before the wanted one does no harm.
-	lsn, _, err := bisect(1, r.Records+1, r.reader(), func(record Record) (bool, error) { return record.First > position, nil })
-	return max(lsn, 2) - 1, err
+	lsn, _, err := bisect(r.firstLSN(), r.Records+1, r.reader(), func(record Record) (bool, error) { return record.First > position, nil })
+	return max(lsn-1, r.firstLSN()), err
 }
 
 // reader returns a function that reads one record after another into the same buffer.

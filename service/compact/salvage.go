@@ -16,11 +16,11 @@ func (r *round) lose(first, end uint64) {
 	}
 }
 
-// salvageRun is copyRun for a pass that gives up damaged records.
-func (r *round) salvageRun(source *run) error {
+// salvagePiece is copyPiece for a pass that gives up damaged records.
+func (r *round) salvagePiece(source *run, p piece) error {
 	read := source.reader()
-	next, lost := source.First, false // the position after the last readable record
-	for lsn := wal.LSN(1); lsn <= source.Records; lsn++ {
+	next, lost := p.rest.First, false // the position after the last readable record
+	for lsn := p.rest.firstLSN(); lsn <= p.lastLSN; lsn++ {
 		record, err := read(lsn)
 		switch {
 		case source.End <= r.Manifest().Start: // a Trim has closed it
@@ -40,7 +40,7 @@ func (r *round) salvageRun(source *run) error {
 		}
 	}
 	if lost {
-		r.lose(next, source.End)
+		r.lose(next, p.end)
 	}
 	return nil
 }

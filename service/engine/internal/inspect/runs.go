@@ -75,6 +75,9 @@ func (c *runCheck) walk(ctx context.Context, visit func(wal.LSN, entry.Entry) er
 	}
 	next, lost := c.run.First, new(uint64) // lost is the end of the last damage, which the next entry sets
 	for piece, err := range recovery.Rescue(recovery.Config{FS: c.directory.FS(), Dir: dir, Live: true}) {
+		if err == nil && piece.Kind == recovery.PieceRecord && piece.LSN <= c.run.Replaced {
+			continue
+		}
 		var e entry.Entry
 		if err == nil && piece.Kind == recovery.PieceRecord {
 			e, err = c.decode(piece)
