@@ -24,10 +24,7 @@ func (a api) status(ctx context.Context) *pb.Status {
 	status.Version, status.Failed = a.config.Version, errorText(a.config.Engine.Err())
 	warnings := []error{engine.CheckFounded(a.config.Engine), a.config.Engine.Full(), a.authErr()}
 	warnings = append(warnings, a.expiries()...)
-	if damage := a.metrics.damage.Load(); damage != nil {
-		warnings = append(warnings, fmt.Errorf("since the start, a request has met damage: %w", damage))
-	}
-	warnings = append(warnings, a.config.Engine.CompactionErr())
+	warnings = append(warnings, a.metrics.damage.warning(), a.config.Engine.CompactionErr())
 	warnings = append(warnings, a.config.Engine.Usage().Warnings()...)
 	warnings = append(warnings, a.groups.Warnings()...)
 	if a.inTouch(a.config.Engine.Coordinator()) { // otherwise no transaction can end, and this member's list may be old

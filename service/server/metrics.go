@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/klauspost/compress/gzhttp"
@@ -24,7 +23,7 @@ import (
 type metrics struct {
 	registry *prometheus.Registry
 	handler  http.Handler
-	damage   atomic.Pointer[reason.Error] // the last error with the reason Corrupt
+	damage   *metDamage
 
 	appendTime       prometheus.Histogram
 	appendedRecords  prometheus.Counter
@@ -48,6 +47,7 @@ func newMetrics(s *Server) *metrics {
 		return with.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 	}
 	m := &metrics{
+		damage:   &metDamage{engine: s.config.Engine},
 		registry: registry,
 		appendTime: with.NewHistogram(prometheus.HistogramOpts{
 			Name: "tidemark_append_duration_seconds", Help: "Time from a decoded append to its answer.",
@@ -154,7 +154,7 @@ func (m *metrics) KafkaConnections(change int) { m.kafkaConnections.Add(float64(
 func (m *metrics) Rejected(err error) {
 	m.rejected.WithLabelValues(reason.Of(err).String()).Inc()
 	if e, ok := errors.AsType[*reason.Error](err); ok && e.Info.Reason == reason.Corrupt {
-		m.damage.Store(e)
+		m.damage.note(e)
 	}
 }
 

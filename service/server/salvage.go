@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"strings"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
@@ -14,9 +13,7 @@ func (a api) dropDamaged(ctx context.Context, name string) (*pb.LogInfo, error) 
 		return nil, err
 	}
 	callOf(ctx).logger().Info("log compacted without its damaged records", "log", name)
-	if met := a.metrics.damage.Load(); met != nil && (strings.HasPrefix(met.Info.Message, "log "+name+":") || strings.HasPrefix(met.Info.Message, "log "+name+",")) {
-		a.metrics.damage.CompareAndSwap(met, nil) // the status is good again
-	}
+	a.metrics.damage.forget(name)
 	log, err := a.config.Engine.Log(name)
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -193,6 +194,30 @@ func TestDamageShowsInTheStatusAndATrimPassesIt(t *testing.T) {
 
 	tidemark("trim", "--before=1").ok(t)
 	require.Equal(t, "value-1\nvalue-2\n", tidemark("read", "--values").ok(t))
+	require.Eventually(t, func() bool { return tidemark("status").code == 0 }, time.Minute, time.Millisecond, "the file goes in the background")
+}
+
+func TestTheWarningOfDamageEndsWithItsLog(t *testing.T) {
+	s := connect(t)
+	tidemark("logs", "create", "a").ok(t)
+	tidemark("logs", "create", "b").ok(t)
+	for i := range 2 {
+		tidemark("append", "--log", "a", fmt.Sprint("a-value-", i)).ok(t)
+		tidemark("append", "--log", "b", fmt.Sprint("b-value-", i)).ok(t)
+		s.Restart()
+	}
+	s.Stop()
+	flip(t, s.Options.Engine.Dir+"/logs/*/0/wal/*", "a-value-0")
+	flip(t, s.Options.Engine.Dir+"/logs/*/0/wal/*", "b-value-0")
+	s.Restart()
+	tidemark("read", "--log", "a").fails(t, exitDamaged, "CORRUPT")
+	tidemark("read", "--log", "b").fails(t, exitDamaged, "CORRUPT")
+
+	require.NoError(t, s.Engine.DeleteLog("b"))
+	tidemark("status").fails(t, exitError, "a request has met damage: log a")
+	require.NoError(t, s.Engine.DeleteLog("a"))
+	tidemark("logs", "create", "a").ok(t)
+	tidemark("status").ok(t)
 }
 
 func TestSalvageKeepsAllReadableRecords(t *testing.T) {
