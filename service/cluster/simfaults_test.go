@@ -58,6 +58,7 @@ type simPlan struct {
 
 	transactors   int // transactional ids; if there are any, the run has other clients
 	abortsOften   bool
+	encrypts      bool // all servers do, from their first start
 	backups       bool
 	tombstoneLife uint64 // in milliseconds; 0 means the default
 }

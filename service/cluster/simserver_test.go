@@ -111,6 +111,10 @@ func (s *sim) start(server *simServer) {
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	server.process, p.descriptors = p, server.nextDescriptors
 	p.disk.SetLimit(server.limit.Load())
+	if s.plan.encrypts {
+		s.note("encrypted starts")
+		server.codec = s.newCodec
+	}
 	server.starts++
 	options := p.options()
 	s.logf("%v starts", p)

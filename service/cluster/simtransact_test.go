@@ -5,6 +5,7 @@ package cluster_test
 //	go test ./cluster -run Transactions -v -sim.seeds 5000
 //
 // The producers use both of Kafka's protocols. They commit, abort, exceed their timeouts, and go on as zombies.
+// Some runs encrypt, and some fill all disks.
 // Their requests are repeated and delayed. simoutcome_test.go has the invariants, and simbackup_test.go those of a restore.
 //
 // Before KIP-890, a producer keeps its epoch. A delayed EndTxn or TxnOffsetCommit can then meet the next
@@ -16,11 +17,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/testkit/codectest"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
 )
 
 // transactionKinds are the events that 2,000 seeds must have.
@@ -32,6 +35,7 @@ var transactionKinds = []string{
 	"power losses of all", "kills", "splits", "lags", "replicas removed", "damage found", "servers that became a cluster",
 	"batches refused by a stale leader", "forced promotions", "producers fenced by force",
 	"restores", "restores to a time", "transactions restored", "commits undone by a restore", "short partitions",
+	"encrypted starts", "transactions ended on full disks", "kills on full disks",
 }
 
 func TestTransactions(t *testing.T) {
@@ -82,7 +86,55 @@ func planTransactions(s *sim) {
 	case n < 132:
 		p.transactors, p.think, s.lull = 1, 500*ms, time.Hour
 		s.feature.scene = writeAtStaleLeader
+	case n < 142:
+		s.dropFaults("power", "blackout", "kill", "stop", "sync", "full", "slow") // as in planFull
+		p.servers, p.earlyKills, p.smallDisks = oneOf(s, 1, 1, 3), false, true
+		s.feature.scene = endOnFullDisks
 	}
+	p.encrypts = s.oneIn(3)
+}
+
+func (s *sim) newCodec() *wal.Codec {
+	keys := new(codectest.Keys)
+	keys.Set(1)
+	codec, err := wal.NewCodec(wal.CodecOptions{Keys: keys.Get})
+	s.check(err == nil, "needless stop: there is no codec: %v", err)
+	return codec
+}
+
+// endOnFullDisks lets other files take all disks, and may kill a member. Each open transaction must end without more room.
+func endOnFullDisks(a *actor) {
+	a.endFaultsSoon()
+	open := map[uint64]bool{}
+	for _, p := range a.up() {
+		for _, t := range engine.TransactionsOf(p.engine).Unfinished() {
+			open[t.Number] = true
+		}
+	}
+	for _, server := range a.members() {
+		a.leaveFree(server, 0)
+	}
+	if a.sleep(a.about(a.plan.think)); a.oneIn(2) {
+		p := a.victim()
+		a.note("kills on full disks", p)
+		p.kill(a.about(100 * time.Millisecond))
+	}
+	a.eventually("end transactions on full disks", func() error {
+		p := a.coordinator()
+		if p == nil {
+			return errNoAnswer
+		}
+		for _, t := range engine.TransactionsOf(p.engine).Unfinished() {
+			if open[t.Number] {
+				return fmt.Errorf("%v has %v", p, t)
+			}
+		}
+		return nil
+	})
+	if len(open) > 0 {
+		a.note("transactions ended on full disks")
+	}
+	a.freeDisks()
 }
 
 func (s *sim) startTransactors() {

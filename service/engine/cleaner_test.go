@@ -239,14 +239,14 @@ func TestATrimFreesRunsOnAFullDisk(t *testing.T) {
 	})
 }
 
-func TestCompactionUsesOnlyHalfOfTheReserve(t *testing.T) {
+func TestCompactionLeavesASixteenthOfTheReserve(t *testing.T) {
 	r := simulated(t, compacting())
 	r.set("a a")
-	free := int64(400_000)
+	free := int64(60_000)
 	r.options.Reserve, r.options.Disk.Space = 1_000_000, func(string) (int64, int64, error) { return free, 1 << 30, nil }
 	r.restart()
 	requireReason(t, reason.NoSpace, r.CompactLog(ctx, "a"))
-	free = 600_000
+	free = 70_000
 	r.compactTo("1a")
 	require.NoError(t, r.CompactionErr())
 }

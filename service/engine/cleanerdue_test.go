@@ -42,7 +42,20 @@ func TestALargeLogIsCompactedSoonAfterTheDiskHasRoomAgain(t *testing.T) {
 		free := int64(0)
 		r.options.Disk.Space = func(string) (int64, int64, error) { return free, 1 << 30, nil }
 		r.logs.Clean(ctx)
+		requireReason(r.t, reason.NoSpace, r.CompactionErr())
 		free = 1 << 30
+		r.logs.Clean(ctx)
+		require.NoError(r.t, r.CompactionErr())
+	})
+}
+
+func TestTheNoticeOfAFailedCompactionEndsAlthoughTheLogIsClean(t *testing.T) {
+	inBubble(t, func(r *rig) {
+		r.set("a a")
+		r.compactTo("1a")
+		r.disk.SetLimit(r.disk.Used()) // as a quota, which the free space does not show
+		requireReason(r.t, reason.NoSpace, r.CompactLog(ctx, "a"))
+		r.disk.SetLimit(1 << 30)
 		r.logs.Clean(ctx)
 		requireReason(r.t, reason.NoSpace, r.CompactionErr())
 		time.Sleep(minPatience + time.Second)
@@ -89,6 +102,23 @@ func TestTheSettingsOfALogDecideWhenCompactionIsDue(t *testing.T) {
 			require.Equal(r.t, c.due != never, r.words() == "0large 2a", name)
 		})
 	}
+}
+
+func TestExpiredRecordsOfASlowLogLeaveTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := simulated(t, &pb.LogConfig{Delete: true, RetentionMs: 10_000})
+		r.put(pack(&pb.Record{Value: make([]byte, 100_000)}), Conditions{}) // the next segments are large
+		for i := range 40 {
+			r.fill(1, 1)
+			time.Sleep(3 * time.Second)
+			require.NoError(t, r.Maintain(ctx))
+			oldest := r.log().WAL().Segments()[0].First
+			h, err := r.log().Header(r.log().WAL().FirstLSN(), new([]byte))
+			require.NoError(t, err)
+			require.Less(t, time.Since(time.UnixMilli(h.Time)), 25*time.Second, "after %d appends", i)
+			require.Less(t, int(r.log().WAL().LastLSN()-oldest), 20, "entries on the disk")
+		}
+	})
 }
 
 func TestASegmentEndsAtItsAge(t *testing.T) {

@@ -208,7 +208,7 @@ func open(options Options, t tuning) (_ *Engine, err error) {
 			}
 		}
 		e.working.Go(func() { repeat(ctx, options.MaintainEvery, maintain) })
-		e.working.Go(func() { repeat(ctx, options.MaintainEvery, e.logs.Clean) })
+		e.working.Go(func() { e.clean(ctx) })
 	}
 	return e, nil
 }
@@ -244,6 +244,26 @@ func repeat(ctx context.Context, every time.Duration, work func(context.Context)
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// clean compacts the partitions that are due. A fast writer can fill a small disk between two ticks, so
+// it also looks whenever the room has halved.
+func (e *Engine) clean(ctx context.Context) {
+	tick := time.Tick(e.options.MaintainEvery)
+	for {
+		select {
+		case <-time.After(e.options.MaintainEvery / 100): // each look visits all partitions
+		case <-ctx.Done():
+			return
+		}
+		select {
+		case <-tick:
+		case <-e.dir.Space.Halved():
+		case <-ctx.Done():
+			return
+		}
+		e.logs.Clean(ctx)
 	}
 }
 

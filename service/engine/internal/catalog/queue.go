@@ -19,8 +19,18 @@ type GroupLog interface {
 	sync.Locker // is held from before GroupWriter until after the write
 
 	// GroupWriter returns the function that commits and applies encoded commands, and the epoch in
-	// which this server coordinates. If write returns ErrOvertaken, it has committed none.
-	GroupWriter() (write func([][]byte) error, epoch uint64, err error)
+	// which this server coordinates. If write returns ErrOvertaken, or the reason NoSpace, it has committed none.
+	GroupWriter() (write func(Commands) error, epoch uint64, err error)
+}
+
+// Commands are the encoded commands of one append.
+type Commands struct {
+	Payloads [][]byte
+	Size     int // of the payloads, in bytes
+
+	// OnlyEnd says that they only abort transactions, or note that their markers are written. They get room as a
+	// trim does, since readers and retention wait for them. Each transaction has at most two such commands.
+	OnlyEnd bool
 }
 
 // A Queue lets concurrent changes of consumer groups and of transactions share a sync. It has no goroutine. A change
@@ -48,6 +58,8 @@ type request struct {
 	change  *consumers.Change
 	payload []byte // its command, encoded
 	rule    Rule
+
+	onlyEnds bool // see Commands.OnlyEnd; as of its last staging
 
 	epoch uint64     // of the coordinator that was asked for it
 	done  chan error // gets one outcome
@@ -104,30 +116,31 @@ func (q *Queue) commitBatch(requests []request) []request {
 		answer(requests, err)
 		return nil
 	}
-	b := batch{state: q.state, groups: q.state.Groups().Draft()}
+	b := batch{state: q.state, groups: q.state.Groups().Draft(), Commands: Commands{OnlyEnd: true}}
 	var staged []request
-	for len(requests) > 0 && b.size < fullBatch {
+	for len(requests) > 0 && b.Size < fullBatch {
 		r := requests[0]
 		requests = requests[1:]
 		if r.epoch != epoch { // another coordinator may have come in between
 			r.done <- reason.New(reason.NotLeader, "%s has changed its leader while a change was waiting", logName)
 			continue
 		}
-		if err := b.stage(r); err != nil {
+		if err := b.stage(&r); err != nil {
 			r.done <- err
 			continue
 		}
 		staged = append(staged, r)
 	}
-	if len(b.payloads) > 0 {
-		err = write(b.payloads) // the commit point
+	if len(b.Payloads) > 0 {
+		err = write(b.Commands) // the commit point
 	}
 	if err == ErrOvertaken {
 		return append(staged, requests...)
 	}
 	rulesAreOvertaken := err == nil && b.transactors != nil && !b.transactors.TookEffect()
+	endsMayFit := reason.Of(err) == reason.NoSpace && !b.OnlyEnd // without the other requests
 	for _, r := range staged {
-		if r.rule != nil && rulesAreOvertaken {
+		if r.rule != nil && rulesAreOvertaken || r.onlyEnds && endsMayFit {
 			requests = append(requests, r)
 		} else {
 			r.done <- err
@@ -141,27 +154,29 @@ type batch struct {
 	state       *State
 	groups      *consumers.Draft
 	transactors *transactors.Draft // nil before the first rule
-	payloads    [][]byte
-	size        int // of the payloads, in bytes
+	Commands
 }
 
-func (b *batch) stage(r request) error {
+func (b *batch) stage(r *request) error {
 	if r.rule != nil {
-		b.run(r.rule)
+		r.onlyEnds = b.run(r.rule)
+		b.OnlyEnd = b.OnlyEnd && r.onlyEnds
 		return nil
 	}
 	changed, err := b.groups.Stage(r.change, b.state.Find)
 	if changed { // an idle consumer commits the same offsets again and again
 		b.add(r.payload)
+		b.OnlyEnd = false
 	}
 	return err
 }
 
-func (b *batch) run(rule Rule) {
+func (b *batch) run(rule Rule) (onlyEnds bool) {
 	if b.transactors == nil {
 		b.transactors = b.state.Transactors().Draft(time.Now(), RandomID)
 	}
 	rule(b.transactors, b.groups)
+	onlyEnds = b.transactors.OnlyEnds()
 	for _, c := range b.transactors.TakeCommands() {
 		payload, err := Encode(&pb.Command{Command: &pb.Command_ChangeTransactor{ChangeTransactor: c}})
 		if err != nil {
@@ -169,11 +184,12 @@ func (b *batch) run(rule Rule) {
 		}
 		b.add(payload)
 	}
+	return onlyEnds
 }
 
 func (b *batch) add(payload []byte) {
-	b.payloads = append(b.payloads, payload)
-	b.size += len(payload)
+	b.Payloads = append(b.Payloads, payload)
+	b.Size += len(payload)
 }
 
 func answer(requests []request, outcome error) {

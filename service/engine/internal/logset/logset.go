@@ -241,11 +241,13 @@ func (s *Set) Maintain(ctx context.Context) (err error) {
 
 // Clean compacts the partitions that are due.
 func (s *Set) Clean(ctx context.Context) {
+	var compacted []*partition.Log
 	for p := range s.Opened {
-		if p.Config().Compact && ctx.Err() == nil {
-			s.Cleaner.CompactIfDue(ctx, p)
+		if p.Config().Compact && p.HasWAL() {
+			compacted = append(compacted, p)
 		}
 	}
+	s.Cleaner.CompactDue(ctx, s.Dir.Space, compacted)
 }
 
 // CommitOffsets is [consumers.CommitOffsets]. On a single server, it also notes which of the partitions have had records.

@@ -3,13 +3,14 @@ package member
 import (
 	"context"
 
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
 // GroupWriter implements catalog.GroupLog. Only the leader of the meta log changes consumer groups, and each
 // write is for one term. So the timers of a former coordinator change nothing. The caller holds the lock.
-func (m *Member) GroupWriter() (write func([][]byte) error, epoch uint64, err error) {
+func (m *Member) GroupWriter() (write func(catalog.Commands) error, epoch uint64, err error) {
 	if m.closed {
 		return nil, 0, storage.ErrStopping
 	}
@@ -22,17 +23,14 @@ func (m *Member) GroupWriter() (write func([][]byte) error, epoch uint64, err er
 	}
 	leadership := meta.Leadership()
 	version, _ := m.Catalog.Current()
-	write = func(payloads [][]byte) error {
-		size := 0
-		for _, payload := range payloads {
-			size += len(payload)
+	write = func(c catalog.Commands) error {
+		if !c.OnlyEnd { // such commands may use the reserve, but must leave room for the deletion of a log
+			err := m.Peers.AdmitBytes(storage.MetaName, int64(c.Size), &pb.LogConfig{IgnoreReserve: true}, meta.Group.Voters)
+			if err != nil {
+				return err
+			}
 		}
-		// These commands may use the reserve, but must leave room for the deletion of a log.
-		err := m.Peers.AdmitBytes(storage.MetaName, int64(size), &pb.LogConfig{IgnoreReserve: true}, meta.Group.Voters)
-		if err != nil {
-			return err
-		}
-		return meta.Propose(context.Background(), leadership.Term, version, payloads...)
+		return meta.Propose(context.Background(), leadership.Term, version, c.Payloads...)
 	}
 	return write, leadership.Term, m.Leader(leadership).Err(storage.MetaName)
 }

@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/tidemark/tidemark/service/compact"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
 )
 
 // A Cleaner compacts the partitions of a server, one at a time.
@@ -24,7 +26,8 @@ import (
 //     Appends and reads go on meanwhile.
 //  3. The partition's passHistory notes the outcome, which sets the time and the speed of the next pass.
 //
-// dueCoverage decides when a pass is worth the work.
+// dueCoverage decides when a pass is worth the work. On a disk with little room, a pass takes small steps, and
+// frees the input of each before the next.
 type Cleaner struct {
 	share   float64       // the least compact.Pass.Share
 	maxKeys int           // compact.Pass.MaxKeys
@@ -42,13 +45,29 @@ func (c *Cleaner) Compact(ctx context.Context, p *Log, lost func(first, end uint
 	return c.compact(ctx, p, coverAll, lost)
 }
 
-// CompactIfDue runs a pass if that is worth the work.
-func (c *Cleaner) CompactIfDue(ctx context.Context, p *Log) {
-	if p.refusal() != nil || p.committer.Err() != nil || p.passes.isBackingOff() {
+// CompactDue runs the passes that are worth the work. All logs must be set to compact, and share space.
+func (c *Cleaner) CompactDue(ctx context.Context, space *storage.Space, logs []*Log) {
+	if len(logs) == 0 {
 		return
 	}
-	if cover := dueCoverage(p); cover != nil {
-		c.compact(ctx, p, cover, nil) // it reports its error
+	room := space.Room()
+	sizes := make(map[*Log]int64, len(logs))
+	var dirty int64
+	for _, p := range logs {
+		sizes[p] = p.tailBytes()
+		dirty += sizes[p]
+	}
+	// The largest tail may free the room that the others need.
+	slices.SortStableFunc(logs, func(a, b *Log) int { return cmp.Compare(sizes[b], sizes[a]) })
+	for _, p := range logs {
+		if ctx.Err() != nil || p.refusal() != nil || p.committer.Err() != nil || p.passes.isBackingOff(space) {
+			continue
+		}
+		if cover := dueCoverage(p, dirty >= room); cover != nil {
+			c.compact(ctx, p, cover, nil) // it reports its error
+			dirty -= sizes[p]
+			room = space.Room()
+		}
 	}
 }
 
@@ -64,7 +83,7 @@ func (c *Cleaner) compact(ctx context.Context, p *Log, cover coverage, lost func
 		return storage.Translate(p.Name, ctx.Err())
 	}
 	began := time.Now()
-	pass, err := c.preparePass(p, cover, lost)
+	pass, err := c.preparePass(ctx, p, cover, lost)
 	if err == nil {
 		err = c.runPass(ctx, p, pass)
 	}
@@ -79,11 +98,11 @@ func (c *Cleaner) compact(ctx context.Context, p *Log, cover coverage, lost func
 		p.Logger.Warn("compaction failed and has lost no record; trying again later", "error", err)
 		err = fmt.Errorf("compaction has stopped: %w", err)
 	}
-	p.passes.noteOutcome(err, time.Since(began))
+	p.passes.noteOutcome(err, time.Since(began), p.env.Dir.Space)
 	return err
 }
 
-func (c *Cleaner) preparePass(p *Log, cover coverage, lost func(first, end uint64)) (pass compact.Pass, err error) {
+func (c *Cleaner) preparePass(ctx context.Context, p *Log, cover coverage, lost func(first, end uint64)) (pass compact.Pass, err error) {
 	p.Maintenance.Lock()
 	defer p.Maintenance.Unlock()
 	if closed := p.refusal(); closed != nil {
@@ -101,7 +120,7 @@ func (c *Cleaner) preparePass(p *Log, cover coverage, lost func(first, end uint6
 	}
 	// The pass drops trim entries and the batches of producers. Start and the checkpoint replace them.
 	bounds, _, roots, _ := p.viewWithAborts()
-	config := p.Config()
+	config, tail := p.Config(), p.Manifest().Tail
 	pass = compact.Pass{
 		Before:         before,
 		Start:          bounds.Start,
@@ -109,9 +128,8 @@ func (c *Cleaner) preparePass(p *Log, cover coverage, lost func(first, end uint6
 		MaxKeys:        c.maxKeys,
 		RunSize:        int64(config.SegmentBytes),
 		Lost:           lost,
-		Room: func(size int64) error {
-			return cmp.Or(checkSetToCompact(p), p.env.Dir.Space.RoomToCompact(p.Name, size))
-		},
+		Step:           p.env.Dir.Space.CompactionStep,
+		Room:           func(size int64) error { return cmp.Or(checkSetToCompact(p), awaitRoom(ctx, p, tail, size)) },
 	}
 	if p.HighestTransactionNumber() > 0 {
 		children := p.Children
@@ -126,11 +144,27 @@ func (c *Cleaner) preparePass(p *Log, cover coverage, lost func(first, end uint6
 	return pass, p.checkpoint()
 }
 
+// awaitRoom is Pass.Room for a pass that has begun at that LSN of the tail. The write-ahead log deletes the
+// segments of the earlier steps in the background, so their space may come a moment later.
+func awaitRoom(ctx context.Context, p *Log, tail wal.LSN, size int64) error {
+	for deadline := time.Now().Add(removalPatience); ; time.Sleep(removalPatience / 100) {
+		err := p.env.Dir.Space.RoomToCompact(p.Name, size)
+		if err == nil || p.Manifest().Tail == tail || ctx.Err() != nil || time.Now().After(deadline) {
+			return err
+		}
+	}
+}
+
+const removalPatience = 2 * time.Second
+
 // runPass runs a pass. If the appends were faster than the pass, the next pass gets twice the share of the time.
-// Otherwise it gets half, down to the share of the cleaner.
+// Otherwise it gets half, down to the share of the cleaner. If appends are about to lack room, a pass does not rest.
 func (c *Cleaner) runPass(ctx context.Context, p *Log, pass compact.Pass) error {
 	endBefore := p.Committed().Next
 	pass.Share = max(p.passes.nextShare, c.share)
+	if p.tailBytes() >= p.env.Dir.Space.Room() {
+		pass.Share = 1
+	}
 	cleanBefore := max(p.Manifest().End, pass.Start)
 
 	if err := p.Runs().Compact(ctx, pass); err != nil {
@@ -153,8 +187,12 @@ func checkSetToCompact(p *Log) error {
 	return nil
 }
 
-// After a failed pass the cleaner waits for minPatience, plus retryFactor times the duration of that pass.
-const retryFactor = 10
+// After a pass a partition rests for minPatience, plus restFactor times the duration of that pass. A failed pass is
+// repeated after the rest, and a small tail on a full disk waits as long.
+const restFactor = 10
+
+// minGain is the least growth of the free space that ends the rest after a pass without room.
+const minGain = 1 << 20 // bytes
 
 // A passHistory has the effects of a partition's last pass on its next one.
 type passHistory struct {
@@ -163,16 +201,19 @@ type passHistory struct {
 
 	mu struct {
 		sync.Mutex
-		err     error     // of the last pass
-		retryAt time.Time // after an error, no pass is due before it
+		err     error // of the last pass
+		restEnd time.Time
+		free    int64 // bytes on the disk after that pass
 	}
 }
 
-func (h *passHistory) noteOutcome(err error, took time.Duration) {
+func (h *passHistory) noteOutcome(err error, took time.Duration, space *storage.Space) {
+	free, _ := space.Size()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.mu.err = err
-	h.mu.retryAt = time.Now().Add(minPatience + retryFactor*took)
+	h.mu.restEnd = time.Now().Add(minPatience + restFactor*took)
+	h.mu.free = free
 }
 
 func (h *passHistory) lastErr() error {
@@ -181,8 +222,20 @@ func (h *passHistory) lastErr() error {
 	return h.mu.err
 }
 
-func (h *passHistory) isBackingOff() bool {
+func (h *passHistory) isResting() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.mu.err != nil && time.Now().Before(h.mu.retryAt)
+	return time.Now().Before(h.mu.restEnd)
+}
+
+// isBackingOff reports whether the last pass has failed, and the next one would probably fail too.
+func (h *passHistory) isBackingOff(space *storage.Space) bool {
+	err := h.lastErr()
+	if err == nil || !h.isResting() {
+		return false
+	}
+	free, _ := space.Size()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return reason.Of(err) != reason.NoSpace || free < 2*h.mu.free+minGain
 }

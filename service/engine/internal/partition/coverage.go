@@ -19,18 +19,23 @@ const (
 	idleRate    = 64 << 10
 
 	defaultDirtyRatio = 0.5
+
+	// If room is short, a pass rewrites up to so many clean bytes for each dirty one without a rest.
+	maxRewriteFactor = 32
 )
 
 // A coverage chooses the entries for a pass of the [Cleaner]: those below an LSN. It runs under Maintenance.
 type coverage func(*Log) (before wal.LSN, err error)
 
-// dueCoverage returns nil if a pass is not worth the work yet. A pass is due for one of three reasons:
+// dueCoverage returns nil if a pass is not worth the work yet. A pass is due for one of five reasons:
 //
+//   - The last pass has failed. Only a pass ends that notice.
+//   - Room is short: the tails of all compacted partitions are as large as the room that is left for appends.
 //   - The sealed segments alone reach the dirty ratio. The pass leaves the active segment alone, since a
 //     busy log ends its segments by itself.
 //   - A dirty record has waited too long.
 //   - A tombstone in the runs has expired a while ago.
-func dueCoverage(p *Log) coverage {
+func dueCoverage(p *Log, isShort bool) coverage {
 	config := p.Config()
 	m := p.Manifest()
 	minLag := millis(config.MinCompactionLagMs)
@@ -38,10 +43,14 @@ func dueCoverage(p *Log) coverage {
 	shortPatience := min(patience, millis(cmp.Or(config.GetSegmentMs(), math.MaxInt64)))
 
 	end, dirty, err := olderThan(p, minLag)
-	if err != nil {
+	if err != nil || p.passes.lastErr() != nil {
 		return coverAll // it reports the error
 	}
 	if dirty {
+		// A few tombstones may free much space, so a small tail gets its pass too.
+		if isShort && (maxRewriteFactor*dirtyBytesBelow(p, end) >= m.Bytes() || !p.passes.isResting()) {
+			return coverAll
+		}
 		before, size := sealedBelow(p, end)
 		if size > 0 && reachesDirtyRatio(config, size, m.Bytes()) {
 			return func(*Log) (wal.LSN, error) { return before, nil }
@@ -129,6 +138,24 @@ func coverableEnd(p *Log, bounds Bounds, clean uint64) uint64 {
 		return stable
 	}
 	return min(h.Base, stable)
+}
+
+// dirtyBytesBelow estimates the size of the dirty entries below LSN end.
+func dirtyBytesBelow(p *Log, end wal.LSN) int64 {
+	first, last := p.WAL().Bounds()
+	from := max(first, p.Manifest().Tail)
+	if end <= from || last < first {
+		return 0
+	}
+	return int64(float64(p.tailBytes()) * float64(end-from) / float64(last+1-first))
+}
+
+// tailBytes returns the size of the write-ahead log.
+func (p *Log) tailBytes() (size int64) {
+	for _, s := range p.WAL().Segments() {
+		size += s.Size
+	}
+	return size
 }
 
 // sealedBelow returns the end and the size of the dirty segments that lie wholly below LSN end.

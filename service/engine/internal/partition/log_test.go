@@ -191,7 +191,7 @@ func TestDropOfAllFreesOlderSegmentsIfNoNewOneFits(t *testing.T) {
 func TestACompactionThatAppendsOutrunGetsMoreTime(t *testing.T) {
 	m, cleaner := openOn(t, waltest.New(512)), NewCleaner(0.125, 0)
 	m.fill(2)
-	pass, err := cleaner.preparePass(m.Log, coverAll, nil)
+	pass, err := cleaner.preparePass(t.Context(), m.Log, coverAll, nil)
 	require.NoError(t, err)
 	pass.Room = func(int64) error { m.fill(3); return nil }
 	require.NoError(t, cleaner.runPass(ctx, m.Log, pass))

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
 )
 
 // retentionTimeout bounds the wait for a trim, which full followers may not take.
@@ -80,16 +82,24 @@ func (p *Log) expiredBelow() (before uint64, err error) {
 	return before, nil
 }
 
-// endOldSegment ends the active segment once its first entry is older than segment_ms.
+// endOldSegment ends the active segment once its first entry is older than segment_ms, or has expired. Otherwise a slow
+// log would keep its expired records until the segment is full.
 func (p *Log) endOldSegment() error {
-	age := millis(p.Config().GetSegmentMs())
+	config := p.Config()
+	age := millis(config.GetSegmentMs())
+	expires := config.GetDelete() && config.GetRetentionMs() > 0
+	if expires {
+		age = min(cmp.Or(age, century), millis(config.RetentionMs))
+	}
 	segments := p.WAL().Segments()
 	bounds, last, err := p.view()
 	if err != nil || age == 0 || len(segments) == 0 || segments[len(segments)-1].First > last {
 		return err
 	}
 	first, err := p.Header(segments[len(segments)-1].First, new([]byte))
-	if err != nil || first.Base == bounds.HighWatermark || time.Since(time.UnixMilli(first.Time)) < age {
+	isOld := err == nil && first.Base < bounds.HighWatermark && time.Since(time.UnixMilli(first.Time)) >= age
+	isDropped := expires && errors.Is(err, wal.ErrTruncated)
+	if !isOld && !isDropped {
 		return nil // readers report damage
 	}
 	err = p.endSegment()

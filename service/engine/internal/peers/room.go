@@ -140,9 +140,9 @@ func (t *Table) AdmitBytes(where string, size int64, config *pb.LogConfig, voter
 			return reason.New(reason.NotLeader, "%s: the disk of %s is full, and another member takes over", where, t.dir.Name)
 		}
 	case err == nil && v.full != "":
-		return reason.New(reason.NoSpace, "%s: no majority has room, since the disk is full on %s; trim or delete a log", where, v.full)
+		return reason.New(reason.NoSpace, "%s: no majority has room, since the disk is full on %s; %s", where, v.full, storage.RoomAdviceFor(config))
 	case err == nil && v.short != "" && !config.GetIgnoreReserve():
-		return reason.New(reason.NoSpace, "%s: no majority has room, since only the reserve is left on %s; trim or delete a log", where, v.short)
+		return reason.New(reason.NoSpace, "%s: no majority has room, since only the reserve is left on %s; %s", where, v.short, storage.RoomAdviceFor(config))
 	}
 	return err
 }
@@ -196,8 +196,8 @@ func (t *Table) CheckFit(c *pb.LogCommand, added, total int) error {
 		}
 		short := int(room.NewPartitions) < added && !c.Config.IgnoreReserve
 		if (short || room.Disk == pb.Room_FULL) && slices.Contains(live, p.Id) {
-			noSpace = reason.New(reason.NoSpace, "log %s: the disk of member %s has room for %d more partitions, want %d; trim or delete a log",
-				c.Log, p.Name, room.NewPartitions, added)
+			noSpace = reason.New(reason.NoSpace, "log %s: the disk of member %s has room for %d more partitions, want %d; %s",
+				c.Log, p.Name, room.NewPartitions, added, storage.RoomAdvice)
 		}
 	}
 	if fit := descriptors.Partitions(limit); limit != 0 && total > fit {

@@ -66,7 +66,7 @@ func (c *runCopier) stage(runs *compact.Log, source uint64, snapshot committed.S
 		Before:  snapshot.LSN + 1,
 		Start:   snapshot.Start,
 		RunSize: int64(c.log.Config().SegmentBytes),
-		Room:    func(size int64) error { return c.host.Dir.Space.RoomToCompact(c.log.Name, size) },
+		Room:    func(size int64) error { return c.host.Dir.Space.RoomToCopyRuns(c.log.Name, size) },
 	}
 	return runs.Stage(c.host.Life, pass, snapshot.Next, func(ctx context.Context, offset uint64) (compact.Chunk, error) {
 		return c.fetch(ctx, job, offset)

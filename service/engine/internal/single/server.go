@@ -120,8 +120,15 @@ func (s *Server) Coordinator() partition.Leader {
 }
 
 // GroupWriter implements catalog.GroupLog.
-func (s *Server) GroupWriter() (func([][]byte) error, uint64, error) {
-	return s.commit, partition.LocalTerm, s.refusal()
+func (s *Server) GroupWriter() (func(catalog.Commands) error, uint64, error) {
+	return s.commitQueued, partition.LocalTerm, s.refusal()
+}
+
+func (s *Server) commitQueued(c catalog.Commands) error {
+	if !c.OnlyEnd {
+		return s.commit(c.Payloads)
+	}
+	return s.dir.Space.Ballast.Lend(storage.ForMaintenance, func() error { return s.commit(c.Payloads) })
 }
 
 func (s *Server) refusal() error {

@@ -48,7 +48,7 @@ func (s *Space) lackOfInodes() error {
 		return nil
 	}
 	return reason.New(reason.NoSpace, "the disk has only %d of %d inodes left, and new partitions and segments need some; "+
-		"delete other files on it, or trim or delete a log", free, total)
+		"delete other files on it, or trim or delete a log that is not compacted", free, total)
 }
 
 // NoteFailure takes the error of a write, or nil. If the disk has refused that write although it seems to have room,
@@ -60,7 +60,7 @@ func (s *Space) NoteFailure(err error) {
 	byDisk := errors.Is(err, wal.ErrNoSpace) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) // not by the reserve
 	if byDisk && s.lackOfBytes() == nil && s.lackOfInodes() == nil {
 		s.refused.Store(reason.New(reason.NoSpace, "the disk seems to have room, but has refused a write; "+
-			"check its quotas, or trim or delete a log: %s", reason.InfoOf(err).Message))
+			"check its quotas, or trim or delete a log that is not compacted: %s", reason.InfoOf(err).Message))
 	}
 }
 

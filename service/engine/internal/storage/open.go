@@ -43,7 +43,7 @@ func (d *Dir) metaOptions() wal.Options {
 func (d *Dir) partitionOptions(at Location, config *pb.LogConfig) wal.Options {
 	g, _ := d.Space.Gauge()
 	return wal.Options{
-		FS: d.logFS(), SegmentSize: int64(config.GetSegmentBytes()), FirstSegmentSize: wal.MinSegmentSize, GrowTo: growTo,
+		FS: d.logFS(), SegmentSize: d.Space.segmentSize(config), FirstSegmentSize: wal.MinSegmentSize, GrowTo: growTo,
 		MaxRecordSize: maxEntry, Headroom: g.Reserve + g.Margin, Codec: d.Codec, Logger: d.Logger, Name: at.Name,
 	}
 }

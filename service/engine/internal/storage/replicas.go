@@ -47,7 +47,7 @@ func (d *Dir) openReplica(loop *raft.Loop, c raft.Config, o GroupOptions, option
 		Begun: len(names) > 0,
 		Save:  func(state []byte) error { return o.At.saveFilelessState(d, state) },
 		Prepare: func() error {
-			if err := d.Space.MayCreate(1, 0); err != nil {
+			if err := d.Space.mayMakeFiles(); err != nil {
 				return err
 			}
 			return d.disk.Files.MkdirAll(o.At.WALDir, dirPerm)

@@ -33,6 +33,17 @@ const (
 
 const diskIsFull = "the disk is full"
 
+// RoomAdvice ends an error about a lack of space. A trim of a compacted log would drop the current values of keys.
+const RoomAdvice = "free space, or trim or delete a log that is not compacted"
+
+// RoomAdviceFor is RoomAdvice for an append to a log with these settings.
+func RoomAdviceFor(config *pb.LogConfig) string {
+	if config.GetCompact() {
+		return "try again once compaction has dropped the replaced records; if that frees too little, " + RoomAdvice
+	}
+	return RoomAdvice
+}
+
 const minRoom = 1 << 20 // bytes: with no more than that for appends, a disk counts as full
 
 // Space keeps a reserve: it refuses appends before the disk is full. The rest is for trims,
@@ -45,12 +56,14 @@ type Space struct {
 	disk     *Disk
 	measure  func() (room int64, err error) // bytes that appends may still take; nil: no reserve
 	every    time.Duration                  // between two measurements
+	hasFloor bool                           // see ForMember
 	shortage string                         // says what is short
 	usable   atomic.Int64                   // its bytes that logs with ignore_reserve may take
 
 	countInodes func(dir string) (free, total int64, err error) // nil unless the disk is the operating system's
 	refused     atomic.Pointer[reason.Error]                    // see NoteFailure
 	trying      gate.Mutex                                      // is held while trialDir exists
+	decline     decline
 
 	mu struct {
 		sync.Mutex
@@ -67,6 +80,10 @@ type Load interface {
 
 func newSpace(o Options, on *Disk) *Space {
 	s := &Space{options: o, disk: on, shortage: "only the reserve is left on the disk", every: measureWhenShort, trying: gate.New()}
+	if on.Files != nil {
+		s.Ballast.init(on.Files, o.Path)
+	}
+	s.decline.halved = make(chan struct{}, 1)
 	if o.Memory <= 0 && o.Disk == nil {
 		s.countInodes = diskInodes
 	}
@@ -82,7 +99,7 @@ func newSpace(o Options, on *Disk) *Space {
 // ForMember adds a floor and a ballast, for the writes that a member cannot refuse. Call it first.
 func (s *Space) ForMember() {
 	if s.disk.Space != nil {
-		s.Ballast.init(s.disk.Files, s.options.Path)
+		s.hasFloor = true
 		s.measure = s.measureDisk
 	}
 }
@@ -109,11 +126,12 @@ func (s *Space) Take(where string, size int64, config *pb.LogConfig) error {
 		}
 		s.mu.room, s.mu.measured = room, time.Now()
 	}
+	s.decline.note(s.mu.room)
 	switch lacking, usable := size-s.mu.room, s.usable.Load(); {
 	case lacking > usable && usable > 0:
-		return reason.New(reason.NoSpace, "%s: %s; trim or delete a log", where, diskIsFull)
+		return reason.New(reason.NoSpace, "%s: %s; %s", where, diskIsFull, RoomAdviceFor(config))
 	case lacking > usable, lacking > 0 && !config.GetIgnoreReserve():
-		return reason.New(reason.NoSpace, "%s: %s; trim or delete a log", where, s.shortage)
+		return reason.New(reason.NoSpace, "%s: %s; %s", where, s.shortage, RoomAdviceFor(config))
 	}
 	s.mu.room -= size
 	return nil
@@ -130,11 +148,15 @@ type Gauge struct {
 
 func (s *Space) Gauge() (g Gauge, known bool) {
 	free, total := s.Size()
-	return s.gaugeOf(free, total), total > 0
+	g = s.gaugeOf(free, total)
+	if s.hasFloor { // a follower never calls Take, but looks in each tick
+		s.decline.note(g.Free - g.Reserve)
+	}
+	return g, total > 0
 }
 
 func (s *Space) gaugeOf(free, total int64) Gauge {
-	if s.Ballast.files == nil { // a single server
+	if !s.hasFloor { // a single server
 		return Gauge{Free: free, Reserve: s.reserved(total), usable: math.MaxInt64}
 	}
 	s.Ballast.want.Store(min(ballastBase+int64(s.Load.Partitions())*ballastPerPartition, total/ballastShare))
@@ -170,21 +192,25 @@ func (s *Space) GrowBallast() {
 	}
 }
 
+// KeepRoomForAborts gives a single server a small ballast, as far as half of the reserve stays free. A trim can make
+// the room for its own entry, but the end of a transaction cannot. On a member it does nothing.
+func (s *Space) KeepRoomForAborts() {
+	free, total := s.Size()
+	if s.hasFloor || total == 0 {
+		return
+	}
+	s.Ballast.want.Store(min(abortBallastBase+int64(s.Load.Partitions())*ballastPerPartition, total/ballastShare))
+	if err := s.Ballast.grow(free - s.reserved(total)/2); err != nil {
+		s.options.Logger.Debug("the ballast has not grown; trying again soon", "error", err)
+	}
+}
+
 // reserved returns the size of the reserve on a disk of total bytes.
 func (s *Space) reserved(total int64) int64 {
 	if percent := s.options.ReservePercent; percent > 0 {
 		return int64(float64(total) * min(percent, 100) / 100)
 	}
 	return max(0, cmp.Or(s.options.Reserve, min(total/reserveShare, maxReserve)))
-}
-
-// RoomToCompact lets a compaction write size bytes. It may use half of the reserve, since it frees
-// space afterwards. If the logs are in memory, a running compaction may exceed their limit.
-func (s *Space) RoomToCompact(where string, size int64) error {
-	if free, total := s.Size(); total > 0 && free-size < s.reserved(total)/2 {
-		return reason.New(reason.NoSpace, "%s: compaction needs more than half of the disk's reserve; trim or delete a log", where)
-	}
-	return nil
 }
 
 // Full returns an error with the reason NoSpace if the disk lacks bytes for appends, or has a [Space.HiddenShortage].
@@ -227,9 +253,18 @@ func (s *Space) Size() (free, total int64) {
 func (s *Space) MayCreate(withFiles, fileless int) error {
 	size := int64(withFiles)*NewPartitionSize + int64(fileless)*filelessSize
 	if g, known := s.Gauge(); known && g.Free+s.Ballast.Missing()-g.Floor < size {
-		return fmt.Errorf("%w: trim or delete a log", syscall.ENOSPC)
+		return fmt.Errorf("%w: %s", syscall.ENOSPC, RoomAdvice)
 	}
 	return nil
+}
+
+// mayMakeFiles is MayCreate for a fileless replica that has an entry to write, such as a marker. If the
+// ballast has shrunk, the replica need not wait for the whole floor.
+func (s *Space) mayMakeFiles() error {
+	if free, _ := s.Size(); s.Ballast.Missing() > 0 && free >= 8*NewPartitionSize {
+		return nil
+	}
+	return s.MayCreate(1, 0)
 }
 
 const NewPartitionSize = 32 << 10 // bytes: its directories, FRONT and its first segment
@@ -247,6 +282,7 @@ const ballastFile = "ballast"
 // Sizes, in bytes.
 const (
 	ballastBase         = 8 << 20
+	abortBallastBase    = 1 << 20  // on a single server
 	ballastPerPartition = 16 << 10 // for the segment that an election begins after a start
 	ballastShare        = 16       // the ballast takes at most this part of the disk
 
@@ -257,18 +293,18 @@ const (
 // A write may shrink the ballast to so many quarters of its size.
 const (
 	ForRecords     = 2 // that were accepted before the disk was known to be full
-	ForMaintenance = 1 // votes, elections and trims
+	ForMaintenance = 1 // votes, elections, trims, aborts and markers
 	ForMetaLog     = 0 // so a log can always be deleted
 )
 
 // Ballast is a file that only takes space. Other programs can take the reserve, but not this. When
-// a write of a member finds the disk full, the ballast shrinks by a slice. It grows again once there
-// is room. Its content means nothing, and it may be missing.
+// a write that cannot be refused finds the disk full, the ballast shrinks by a slice. It grows again once there
+// is room. Its content means nothing, and it may be missing. A single server has one only for its transactions.
 type Ballast struct {
 	files files.FS
 	path  string
 
-	size, want atomic.Int64 // bytes; both 0 on a single server
+	size, want atomic.Int64 // bytes
 	resizing   gate.Mutex
 }
 

@@ -65,6 +65,7 @@ func (c *Coordinator) Init(ctx context.Context, s transactors.Start) (next trans
 	if err := c.config.UseLevel(); err != nil {
 		return next, err
 	}
+	c.config.Logs.Dir.Space.KeepRoomForAborts()
 	err = c.runAfterMarkers(ctx, s.Name, func(d *transactors.Draft, _ *consumers.Draft) (refusal error) {
 		next, refusal = d.Init(s)
 		return refusal

@@ -144,12 +144,27 @@ func (c *Coordinator) markHere(ctx context.Context, call *pb.TransactionCall) (u
 		if failure == nil {
 			failure = tickets[i].Wait(ctx)
 		}
+		if reason.Of(failure) == reason.NoSpace {
+			_, failure = c.markWithBallast(ctx, func() (partition.Ticket, error) { return c.mark(call.Partitions[i], end) })
+		}
 		if failure != nil {
 			unmarked = append(unmarked, call.Partitions[i])
 			err = failure
 		}
 	}
 	return unmarked, err
+}
+
+// markWithBallast calls mark, and waits for the commit. On a full disk it tries again with room from the ballast.
+func (c *Coordinator) markWithBallast(ctx context.Context, mark func() (partition.Ticket, error)) (ticket partition.Ticket, err error) {
+	err = c.config.Logs.Dir.Space.Ballast.Lend(storage.ForMaintenance, func() error {
+		ticket, err = mark()
+		if err != nil {
+			return err
+		}
+		return ticket.Wait(ctx)
+	})
+	return ticket, err
 }
 
 func (c *Coordinator) mark(group uint64, end partition.Ending) (partition.Ticket, error) {

@@ -53,10 +53,7 @@ func (c *Coordinator) endOrphan(ctx context.Context, p *partition.Log, open outc
 	end := partition.Ending{Producer: open.Producer, Number: open.Number, Decision: c.table.Counter(), Commit: isCommitted, OnlyIfOpen: true}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	ticket, err := p.Mark(end)
-	if err == nil {
-		err = ticket.Wait(ctx)
-	}
+	ticket, err := c.markWithBallast(ctx, func() (partition.Ticket, error) { return p.Mark(end) })
 	if r := reason.Of(err); r == reason.NotLeader || r == reason.NoSuchLog || r == reason.Stopping {
 		return nil
 	}

@@ -96,6 +96,7 @@ func Maintain(ctx context.Context, c *Coordinator) error {
 	if c.table.Counter() == 0 && len(c.table.All()) == 0 {
 		return nil
 	}
+	defer c.config.Logs.Dir.Space.KeepRoomForAborts() // last, so that the ends get the room first
 	return errors.Join(Sweep(c), c.expire(), c.endOrphans(ctx))
 }
 

@@ -92,7 +92,7 @@ func (e *Editor) StayShort() (names []string) {
 // CheckRoom refuses the edit if its copies do not fit, or if appends would then fail for lack of space.
 func (e *Editor) CheckRoom() error {
 	if err := e.firstObstacle(); err != nil {
-		return reason.New(reason.NoSpace, "nothing has changed, for lack of %v; add a member, or trim or delete a log", err)
+		return reason.New(reason.NoSpace, "nothing has changed, for lack of %v; add a member, or trim or delete a log that is not compacted", err)
 	}
 	return nil
 }

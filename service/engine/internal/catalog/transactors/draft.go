@@ -20,6 +20,7 @@ type Draft struct {
 	counter  uint64
 	stamp    uint64
 	commands []*pb.TransactorChange // since the last TakeCommands
+	ends     int                    // how many of these abort a transaction, or save its completion
 }
 
 // Draft returns a draft without changes. random returns numbers from 1 to 2^63-1.
@@ -41,8 +42,12 @@ func (t *Table) Draft(now time.Time, random func() uint64) *Draft {
 func (d *Draft) TakeCommands() []*pb.TransactorChange {
 	commands := d.commands
 	d.commands = nil
+	d.ends = 0
 	return commands
 }
+
+// OnlyEnds reports whether the commands since the last TakeCommands only abort transactions, or save their completion.
+func (d *Draft) OnlyEnds() bool { return d.ends == len(d.commands) }
 
 // TookEffect reports whether the table is in the state of the draft, after all its commands were applied.
 // Otherwise an earlier proposal has come first, and they have done nothing.

@@ -231,6 +231,7 @@ func (d *Draft) SaveCompletion(name string) {
 	_, isChanged := d.changed[name]
 	if t := d.find(name); t != nil && !isChanged && !IsUnfinished(t) {
 		d.change(head(t))
+		d.ends++
 	}
 }
 
@@ -255,6 +256,9 @@ func (d *Draft) decide(old *pb.Transactor, outcome pb.Transactor_State, f fencin
 		next.MarkedAs = &pb.ProducerEpoch{Id: old.Producer.Id, Epoch: old.Producer.Epoch + 1}
 		next.Producer = d.successor(old)
 		next.Previous = f.mayRepeat
+	}
+	if outcome == pb.Transactor_PREPARE_ABORT {
+		d.ends++
 	}
 	return d.change(next)
 }
