@@ -83,7 +83,7 @@ var serviceDiagram = []row{
 	{"engine/internal/logset", ofEngine("partition catalog storage") + "internal/outline " + messages},
 	{"engine/internal/peers", ofEngine("catalog storage") + "engine/raft internal/descriptors " + messages},
 	{"engine/internal/partition", ofEngine(partsOf["partition"]+" dedup storage") + "compact internal/expand internal/outcome " + messages},
-	{"engine/internal/partition/ondisk", ofEngine("partition/committed partition/aborts storage") + "compact internal/gate " + messages},
+	{"engine/internal/partition/ondisk", ofEngine("partition/committed partition/aborts storage") + "compact internal/gate internal/outcome " + messages},
 	{"engine/internal/partition/committed", ofEngine("partition/aborts dedup storage") + "internal/outcome " + messages},
 	{"engine/internal/partition/aborts", "internal/outcome entry"},
 	{"engine/internal/dedup", ofEngine("catalog/producers") + "internal/share " + messages},
