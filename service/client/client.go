@@ -221,7 +221,7 @@ func (c *Client) CreateLog(ctx context.Context, name string, config *LogConfig) 
 }
 
 // UpdateLog replaces the whole configuration of a log. A field that is 0 goes back to its default.
-// The exceptions are Partitions and ReplicationFactor: 0 keeps the present number.
+// The exceptions are Partitions and ReplicationFactor: 0 keeps the present number. A nil config has the reason Invalid.
 func (c *Client) UpdateLog(ctx context.Context, name string, config *LogConfig) (*LogInfo, error) {
 	return change(ctx, c, anyMember, (*server).UpdateLog, &pb.UpdateLogRequest{Log: name, Config: config})
 }

@@ -93,7 +93,7 @@ func TestRefusedRetryIsUnknownAndItsLateCopyIsShutOut(t *testing.T) {
 	requireReason(t, reason.UnknownOutcome, err)
 	require.ErrorContains(t, err, "TOO_LARGE")
 
-	must(c.UpdateLog(t.Context(), "l", nil))
+	must(c.UpdateLog(t.Context(), "l", new(client.LogConfig)))
 	put(t, c.Log("l"), "1")
 	p.deliver("epoch")
 	put(t, c.Log("l"), "2")

@@ -239,6 +239,7 @@ func transcode(dst []byte, e Entry) ([]byte, error) {
 }
 
 // PackKafka returns a Kafka batch that has one record, the compression c and no producer. It checks no limit.
+// With Zstd, it takes seconds to shrink a batch above 1 MiB as far as it can, since most logs refuse such a batch.
 func PackKafka(r *pb.Record, c Compression) []byte {
 	body := []byte{0, 0, 0} // the attributes, and the deltas of the timestamp and the offset
 	body = appendNullable(appendNullable(body, r.Key), r.Value)
@@ -247,7 +248,11 @@ func PackKafka(r *pb.Record, c Compression) []byte {
 		body = append(binary.AppendVarint(body, int64(len(h.Key))), h.Key...)
 		body = appendNullable(body, h.Value)
 	}
-	batch := c.appendKafka(bytes.Clone(blankKafka[:]), appendNullable(nil, body))
+	records := appendNullable(nil, body)
+	batch := c.appendKafka(bytes.Clone(blankKafka[:]), records)
+	if c == Zstd && len(batch) > usualKafkaBatch {
+		batch = appendTightZstd(bytes.Clone(blankKafka[:]), records)
+	}
 	be.PutUint16(batch[atAttributes:], uint16(c))
 	be.PutUint64(batch[atBaseTime:], uint64(r.TimestampMs))
 	be.PutUint64(batch[atMaxTime:], uint64(r.TimestampMs))

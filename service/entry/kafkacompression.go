@@ -16,6 +16,7 @@ import (
 const (
 	maxKafkaRecords = MaxKafkaExpanded - atRecords // bytes, after decompression
 	zstdBlock       = 128 << 10                    // bytes; the most that one block expands to
+	usualKafkaBatch = 1 << 20                      // bytes; about Kafka's default limit
 
 	xerialMagic  = "\x82SNAPPY\x00"
 	xerialHeader = len(xerialMagic) + 8 // two versions follow
@@ -52,6 +53,13 @@ func (c Compression) appendKafka(dst, records []byte) []byte {
 		return buffer.Bytes()
 	}
 	return c.appendCompressed(dst, records)
+}
+
+// appendTightZstd is the slowest level of Zstd. A Kafka producer may have used a higher level than the usual one.
+func appendTightZstd(dst, records []byte) []byte {
+	w, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedBestCompression), zstd.WithWindowSize(MaxKafkaExpanded),
+		zstd.WithEncoderCRC(false), zstd.WithEncoderConcurrency(1)) // the options are valid
+	return w.EncodeAll(records, dst)
 }
 
 // kafkaBound returns the size of a buffer that holds the records of a valid Kafka batch. It reads

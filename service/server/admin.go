@@ -67,6 +67,9 @@ func (a api) UpdateLog(ctx context.Context, req *pb.UpdateLogRequest) (*pb.LogIn
 	if err := a.administer(c, req.Log); err != nil {
 		return nil, err
 	}
+	if req.Config == nil { // it would turn off retention and compaction
+		return nil, reason.New(reason.Invalid, "log %s: the update has no config; to reset all settings, send an empty one", req.Log)
+	}
 	log, err := c.tenant().UpdateLog(req.Log, req.Config, nil)
 	if err != nil {
 		return nil, err

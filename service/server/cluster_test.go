@@ -107,6 +107,16 @@ func TestMemberThatLagsGivesNoStaleAnswer(t *testing.T) {
 	require.Regexp(t, "^400", follower.curl("GET /v1/logs/default/offsets?consistency=strong", ""))
 }
 
+// The coordinator does not know yet that it is cut off. Another one could have taken commits.
+func TestCoordinatorThatIsCutOffListsNoGroups(t *testing.T) {
+	t.Parallel()
+	_, leader, _ := startCluster(t, server.Config{})
+	require.Regexp(t, "^200", leader.curl("GET /v1/groups", ""))
+	leader.Isolate()
+	require.Contains(t, leader.curl("GET /v1/groups", ""), "NOT_LEADER")
+	require.Regexp(t, "^200", leader.curl("GET /v1/groups?stale=true", ""))
+}
+
 func TestServerThatWaitsToBeAddedIsNotReadyAndCreatesNothing(t *testing.T) {
 	t.Parallel()
 	spare := rigOf(t, servertest.StartCluster(t, 1, servertest.Options{Server: server.Config{AutoCreate: true}}).StartSpare())

@@ -378,3 +378,12 @@ func TestATrimWithoutANameDropsNothing(t *testing.T) {
 	require.ErrorContains(t, err, "not the name of a log")
 	require.Zero(t, r.stats().Start)
 }
+
+func TestAnUpdateWithoutAConfigurationResetsNothing(t *testing.T) {
+	t.Parallel()
+	r := start(t, server.Config{})
+	require.Regexp(t, "^200", r.curl("PUT /v1/logs/default", `{"compact": true}`))
+	_, err := r.admin().UpdateLog(ctx, &pb.UpdateLogRequest{Log: "default"})
+	requireReason(t, reason.Invalid, reason.FromRPC(err))
+	require.Contains(t, r.curl("GET /v1/logs/default", ""), `"compact":true`)
+}

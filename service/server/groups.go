@@ -49,11 +49,13 @@ func (a api) CommitOffsets(ctx context.Context, req *pb.CommitOffsetsRequest) (*
 	}
 	var commits []commit
 	for _, o := range req.Offsets {
+		if err := engine.CheckName(o.Log); err != nil { // an unset variable must not move the group in the default log
+			return nil, err
+		}
 		log, p, err := a.partition(c, auth.Read, o.Log, o.Partition)
 		if err != nil {
 			return nil, err
 		}
-		o.Log = log.Name // it may have been empty
 		o.LeaderEpoch, o.Negative = nil, nil
 		commits = append(commits, commit{o, log, p})
 	}
@@ -109,6 +111,9 @@ func (a api) DeleteGroup(ctx context.Context, req *pb.DeleteGroupRequest) (*pb.D
 
 func (a api) ListGroups(ctx context.Context, req *pb.ListGroupsRequest) (*pb.ListGroupsResponse, error) {
 	c, answer := callOf(ctx), new(pb.ListGroupsResponse)
+	if err := a.groups.Confirm(ctx); err != nil {
+		return nil, err
+	}
 	views, err := a.groups.Views()
 	if err != nil {
 		return nil, err

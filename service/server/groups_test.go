@@ -38,15 +38,16 @@ func TestCommittedOffsetsSurviveARestart(t *testing.T) {
 	t.Parallel()
 	r := start(t, server.Config{})
 	r.put("a", "b")
-	require.NoError(t, r.commit("g", &pb.GroupOffset{Offset: 2, Metadata: "note"}))
+	require.NoError(t, r.commit("g", &pb.GroupOffset{Log: "default", Offset: 2, Metadata: "note"}))
 
-	err := r.commit("g", &pb.GroupOffset{Offset: 1}, &pb.GroupOffset{Offset: 3})
+	err := r.commit("g", &pb.GroupOffset{Log: "default", Offset: 1}, &pb.GroupOffset{Log: "default", Offset: 3})
 	requireReason(t, reason.BeyondEnd, err)
 	require.EqualValues(t, 2, reason.InfoOf(err).HighWatermark)
-	requireReason(t, reason.NoSuchLog, r.commit("g", &pb.GroupOffset{Partition: 1}))
-	requireReason(t, reason.Invalid, r.commit("", &pb.GroupOffset{}))
+	requireReason(t, reason.NoSuchLog, r.commit("g", &pb.GroupOffset{Log: "default", Partition: 1}))
+	requireReason(t, reason.Invalid, r.commit("", &pb.GroupOffset{Log: "default"}))
+	requireReason(t, reason.Invalid, r.commit("g", &pb.GroupOffset{Offset: 1}))
 	r.addMember("g")
-	requireReason(t, reason.GroupInUse, r.commit("g", &pb.GroupOffset{}))
+	requireReason(t, reason.GroupInUse, r.commit("g", &pb.GroupOffset{Log: "default"}))
 
 	fetched, err := r.admin().FetchOffsets(ctx, &pb.FetchOffsetsRequest{Group: "g"})
 	require.NoError(t, err)
@@ -55,7 +56,7 @@ func TestCommittedOffsetsSurviveARestart(t *testing.T) {
 
 func TestOffsetsAreCountedBeforeTheyAreDecoded(t *testing.T) {
 	r := start(t, server.Config{})
-	offset := &pb.GroupOffset{Metadata: strings.Repeat("x", 100)}
+	offset := &pb.GroupOffset{Log: "default", Metadata: strings.Repeat("x", 100)}
 	for _, admin := range []rpc.AdminServiceClient{r.admin(connecthttp.WithGRPC()), r.admin(connecthttp.WithProtoJSON())} {
 		_, err := admin.CommitOffsets(ctx, &pb.CommitOffsetsRequest{Group: "g", Offsets: slices.Repeat([]*pb.GroupOffset{offset}, engine.DefaultPartitionLimit)})
 		require.NoError(t, err)

@@ -87,7 +87,7 @@ func (c *appendCommand) Run(t *tool) error {
 		ctx, cancel := context.WithCancel(context.WithoutCancel(t.ctx))
 		defer cancel()
 		defer context.AfterFunc(t.ctx, func() { time.AfterFunc(answerGrace, cancel) })()
-		a := &appender{ctx: ctx, log: server.Log(c.Log), expect: c.Expect, warn: t.warn}
+		a := &appender{ctx: ctx, name: c.Log, log: server.Log(c.Log), expect: c.Expect, warn: t.warn}
 		var err error
 		if c.File != "" {
 			err = c.appendFile(t, a)
@@ -300,6 +300,7 @@ func gather(ctx context.Context, lines <-chan line, batches chan<- []line) {
 // appender appends batches, and keeps their receipt.
 type appender struct {
 	ctx    context.Context
+	name   string // of the log
 	log    *client.Log
 	expect *uint64 // of the next batch
 	most   int     // lines in a batch, once a proxy has refused a larger one
@@ -325,7 +326,8 @@ func (a *appender) append(batch []line) error {
 	}
 	offset, err := a.send(partitionOf(a.log, partition), batch[0], records)
 	if reason.Of(err) == reason.NoSuchLog && batch[0].IsCopy && n > 0 {
-		return advise(err, "Give the log as many partitions as the old one has, with \"tidemark logs update --partitions\". Or put all records into one, with --partition.")
+		return advise(err, "The log needs as many partitions as the old one has: pass --partitions to \"tidemark logs create\" or \"tidemark logs update\". "+
+			"Or put all records into one, with --partition.")
 	} else if err != nil {
 		return err
 	}
@@ -401,8 +403,11 @@ func (a *appender) appendLines(batch []line) error {
 			return a.appendAround(batch, i)
 		}
 		size := uint64(entry.RecordSize(batch[0].Record))
-		return reason.New(reason.TooLarge, "the record in line %d has %d bytes, and the limit is %d",
+		err = reason.New(reason.TooLarge, "the record in line %d has %d bytes, and the limit is %d",
 			batch[0].number, size, info.Expected).WithExpected(info.Expected, size)
+		if batch[0].IsCopy && size < entry.MaxKafkaBatch {
+			return advise(err, "Raise it with \"tidemark logs update %s --max-record 16MiB\".", a.name)
+		}
 	}
 	return err
 }

@@ -10,8 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/plain"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 )
 
@@ -62,7 +64,7 @@ func TestAppendPutsEachRecordBackIntoItsPartition(t *testing.T) {
 
 	tidemark("logs", "create", "narrow").ok(t)
 	tidemark("logs", "create", "one").ok(t)
-	piped(want, "append", "-lnarrow", "--records", "-f-").fails(t, exitError, "logs update --partitions", "In the log: line 1.")
+	piped(want, "append", "-lnarrow", "--records", "-f-").fails(t, exitError, "pass --partitions", "In the log: line 1.")
 	piped(want, "append", "-lone", "--records", "-f-", "--partition=0").ok(t)
 	require.Equal(t, "tea\nmilk\nsugar\nsalt\n", tidemark("read", "-lone", "--values").ok(t))
 	piped(want, "append", "-lcopy", "--records", "-f-", "--expect=1").fails(t, exitError, "--expect is for one partition")
@@ -132,4 +134,35 @@ func TestEachRecordOfAKafkaProducerCanBeCopied(t *testing.T) {
 			require.True(t, saved == tidemark("read", "-lnew", "--json").ok(t))
 		})
 	}
+}
+
+// A producer may compress better than the command does.
+func TestTheAdviceOnACopyThatIsTooLargeWorks(t *testing.T) {
+	connect(t)
+	noise := make([]byte, 2<<20)
+	rand.NewChaCha8([32]byte{}).Read(noise)
+	saved := string(plain.Marshal(&client.Record{TimestampMs: 1, Value: noise}))
+	piped(saved, "append", "--records", "-f-").fails(t, exitError, "tidemark logs update default --max-record 16MiB")
+	tidemark("logs", "update", "default", "--max-record", "16MiB").ok(t)
+	piped(saved, "append", "--records", "-f-").ok(t)
+}
+
+func TestACopyIntoAMissingLogAdvisesToCreateIt(t *testing.T) {
+	connect(t)
+	saved := `{"partition":1,"offset":0,"timestamp_ms":1,"value":"tea"}`
+	require.Contains(t, piped(saved, "append", "-lnew", "--records", "-f-").stderr, `"tidemark logs create"`)
+	tidemark("logs", "create", "new", "--partitions=2").ok(t)
+	piped(saved, "append", "-lnew", "--records", "-f-").ok(t)
+}
+
+// A Kafka client with gzip fits this record into a batch of the default size. The usual levels of Go do not.
+func TestACopyIsCompressedAsTightlyAsItNeeds(t *testing.T) {
+	connect(t)
+	genes := make([]byte, 3_500_000)
+	rand.NewChaCha8([32]byte{}).Read(genes)
+	for i, b := range genes {
+		genes[i] = "ACGT"[b%4]
+	}
+	saved := string(plain.Marshal(&client.Record{TimestampMs: 1, Value: genes}))
+	piped(saved, "append", "--records", "-f-").ok(t)
 }

@@ -5,10 +5,12 @@
 package commitlogv1connect
 
 import (
-	connect "connectrpc.com/connect/v2"
 	context "context"
-	v1 "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	sync "sync"
+
+	connect "connectrpc.com/connect/v2"
+
+	v1 "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
 const (
@@ -208,7 +210,7 @@ var (
 type AdminServiceClient interface {
 	CreateLog(context.Context, *v1.CreateLogRequest) (*v1.LogInfo, error)
 	// UpdateLog replaces the whole configuration. A field that is 0 goes back to its default.
-	// The exception is partitions: 0 keeps the present number.
+	// The exception is partitions: 0 keeps the present number. A request without a config is INVALID.
 	UpdateLog(context.Context, *v1.UpdateLogRequest) (*v1.LogInfo, error)
 	DeleteLog(context.Context, *v1.DeleteLogRequest) (*v1.DeleteLogResponse, error)
 	ListLogs(context.Context, *v1.ListLogsRequest) (*v1.ListLogsResponse, error)
@@ -251,7 +253,7 @@ func NewAdminServiceClient(client *connect.Client) AdminServiceClient {
 type AdminServiceHandler interface {
 	CreateLog(context.Context, *v1.CreateLogRequest) (*v1.LogInfo, error)
 	// UpdateLog replaces the whole configuration. A field that is 0 goes back to its default.
-	// The exception is partitions: 0 keeps the present number.
+	// The exception is partitions: 0 keeps the present number. A request without a config is INVALID.
 	UpdateLog(context.Context, *v1.UpdateLogRequest) (*v1.LogInfo, error)
 	DeleteLog(context.Context, *v1.DeleteLogRequest) (*v1.DeleteLogResponse, error)
 	ListLogs(context.Context, *v1.ListLogsRequest) (*v1.ListLogsResponse, error)
