@@ -10,14 +10,13 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
 // metDamage has the damage that requests have met, for the status. A warning ends with its cause: when its
 // log is deleted, or when a trim, a compaction or a repair has removed its file.
 type metDamage struct {
-	engine *engine.Engine
+	config *Config // gets its Engine later
 
 	mu      sync.Mutex
 	byPlace map[string]damage // the last one of each partition; "" for all other places
@@ -35,7 +34,7 @@ var partitionPrefix = regexp.MustCompile(`^log ([^ ,:]+)(?:, partition \d+)?:`)
 func (m *metDamage) note(e *reason.Error) {
 	d, place := damage{err: e}, ""
 	if match := partitionPrefix.FindStringSubmatch(e.Info.Message); match != nil {
-		if log, err := m.engine.Log(match[1]); err == nil {
+		if log, err := m.config.Engine.Log(match[1]); err == nil {
 			place = match[0]
 			d.log, d.logID = log.Name, log.ID
 		}
@@ -71,7 +70,7 @@ func (m *metDamage) warning() error {
 }
 
 func (m *metDamage) isGone(d damage) bool {
-	if log, err := m.engine.Log(d.log); d.log != "" && (err != nil || log.ID != d.logID) {
+	if log, err := m.config.Engine.Log(d.log); d.log != "" && (err != nil || log.ID != d.logID) {
 		return true
 	}
 	_, err := os.Stat(d.file)

@@ -47,7 +47,7 @@ func newMetrics(s *Server) *metrics {
 		return with.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 	}
 	m := &metrics{
-		damage:   &metDamage{engine: s.config.Engine},
+		damage:   &metDamage{config: &s.config},
 		registry: registry,
 		appendTime: with.NewHistogram(prometheus.HistogramOpts{
 			Name: "tidemark_append_duration_seconds", Help: "Time from a decoded append to its answer.",

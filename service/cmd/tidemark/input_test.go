@@ -114,13 +114,13 @@ func TestEveryFileMayBeSavedOnWindows(t *testing.T) {
 			write(t, "tokens", save("# no newline"))
 			write(t, "token", save(tidemark("token", "bob", "--tokens=tokens").ok(t)))
 			write(t, "acl", save(`{"rules": [{"principals": ["user:bob", "spiffe://*"], "actions": ["*"], "logs": ["*"], "effect": "allow"},`+"\n"+
-				`{"principals": ["user:Bob", "user:b*"], "actions": ["trim"], "logs": ["*"], "effect": "deny"}]}`))
+				`{"principals": ["user:ann", "user:b*"], "actions": ["trim"], "logs": ["*"], "effect": "deny"}]}`))
 			write(t, "config", save(fmt.Sprintf(`{"memory": true, "tls-cert": %q, "tls-key": %q, "client-ca": "cas.pem", "tokens": "tokens", "acl": "acl"}`+"\n",
 				serverFile, serverKeyFile)))
 
 			check := tidemark("config", "check", "--config=config")
 			check.ok(t)
-			require.Regexp(t, `^.*WARN.*no token.* principal=user:Bob .*\n$`, check.stderr)
+			require.Regexp(t, `^.*WARN.*no token.* principal=user:ann .*\n$`, check.stderr)
 			_, url, _ := serve(t, "--config=config")
 			tidemark("append", "x", "-s", url, "--ca=cas.pem", "--token-file=token").ok(t)
 			tidemark("append", "x", "-s", url, "--ca=cas.pem", "--cert", clientFile, "--cert-key", clientKeyFile).ok(t)

@@ -134,7 +134,7 @@ func (r row) outcomeOnLog(o operation, log string) reason.Reason {
 	switch {
 	case !strings.Contains(r.server, "k"):
 		return reason.Unauthenticated
-	case log == "" && o.needs == "A": // an unset variable in a script must not delete the default log
+	case log == "" && strings.ContainsAny(o.needs, "At"): // an unset variable in a script must not delete or trim the default log
 		return reason.Invalid
 	case !strings.ContainsAny(r.rights(log), o.needs):
 		return reason.Denied
