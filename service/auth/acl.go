@@ -122,6 +122,18 @@ func (l *acl) allowsSome(p Principal, a Action) bool {
 	return false
 }
 
+// allowsEverything reports whether the rules keep nobody from a log or a group. As in allowsSome, only a wildcard
+// matches the name *. Backup is left out, since it copies only what each caller may then read.
+func (l *acl) allowsEverything() bool {
+	return len(l.deny) == 0 && !slices.ContainsFunc(actions, func(a Action) bool {
+		name := "*"
+		if a.serverWide() {
+			name = ""
+		}
+		return a != Backup && !l.allows("*", a, name)
+	})
+}
+
 func (l *acl) mentions(p Principal) bool {
 	return slices.ContainsFunc(slices.Concat(l.allow, l.deny), func(r rule) bool {
 		return r.principals.match(string(p))

@@ -8,7 +8,8 @@ import (
 )
 
 // Digests identify the files in force, so that the members of a cluster can compare theirs. They do not
-// depend on comments, on the layout or on the order of the entries. A file that is not configured has 0.
+// depend on comments, on the layout or on the order of the entries. A file that is not configured has 0,
+// and so has an ACL that allows everything.
 type Digests struct{ Tokens, ClientCAs, ACL uint64 }
 
 // Digests returns those of the files in force.
@@ -19,7 +20,7 @@ func (g *Guard) Digests() (d Digests) {
 	if cas := g.clientCAs.Load(); cas != nil {
 		d.ClientCAs = cas.digest
 	}
-	if l := g.acl.Load(); l != nil {
+	if l := g.acl.Load(); l != nil && !l.allowsEverything() {
 		d.ACL = l.digest
 	}
 	return d

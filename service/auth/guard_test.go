@@ -275,6 +275,24 @@ func TestADenyRuleThatMissesAUserByItsCaseIsRefused(t *testing.T) {
 	}
 }
 
+func TestOnlyAnACLThatAllowsEverythingCountsAsNone(t *testing.T) {
+	f := newFixture(t)
+	const all = `{"principals": ["*"], "actions": ["*"], "logs": ["*"], "effect": "allow"}`
+	for rules, isNone := range map[string]bool{
+		all: true,
+		strings.Replace(all, `"principals": ["*"]`, `"principals": ["user:*"]`, 1):                    false,
+		strings.Replace(all, `"actions": ["*"]`, `"actions": ["read"]`, 1):                            false,
+		strings.Replace(all, `"logs": ["*"]`, `"logs": ["a*"]`, 1):                                    false,
+		strings.Replace(all, `"logs": ["*"]`, `"logs": ["*"], "groups": ["a*"]`, 1):                   false,
+		all + `, {"principals": ["anonymous"], "actions": ["trim"], "logs": ["a"], "effect": "deny"}`: false,
+	} {
+		f.write(f.files.ACLFile, `{"rules": [`+rules+`]}`)
+		g, err := Load(f.files)
+		require.NoError(t, err)
+		require.Equal(t, isNone, g.Digests().ACL == 0, rules)
+	}
+}
+
 func TestAnOpenPortStillChecksTheCredentialsThatItGets(t *testing.T) {
 	f := newFixture(t, withoutTLS)
 	open := &fixture{Guard: f.WithAnonymous(), t: t}

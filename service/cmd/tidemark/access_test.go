@@ -19,6 +19,8 @@ import (
 
 const adminOnly = `{"rules": [{"principals": ["user:admin"], "actions": ["*"], "logs": ["*"], "effect": "allow"}]}`
 
+const allowAll = `{"rules": [{"principals": ["*"], "actions": ["*"], "logs": ["*"], "effect": "allow"}]}`
+
 func ended() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -153,9 +155,41 @@ func TestAMemberCannotLoseItsGuards(t *testing.T) {
 	for _, try := range []func(...string) result{start, check} {
 		try().fails(t, exitError, "has demanded credentials", "has had an ACL")
 		try(c.tokens).fails(t, exitError, "has had an ACL")
+		try(c.tokens, "--allow-anonymous").fails(t, exitError, "has had an ACL")
 	}
-	check("--allow-anonymous").ok(t)
-	check(c.tokens, "--acl", write(t, c.dir+"all", strings.Replace(adminOnly, "user:admin", "*", 1))).ok(t)
+	check("--allow-anonymous", "--acl", write(t, c.dir+"public", strings.Replace(adminOnly, "user:admin", "anonymous", 1))).ok(t)
+}
+
+func TestAMemberGivesUpOnlyAnACLThatAllowsEverything(t *testing.T) {
+	t.Parallel()
+	c := newGuardedCluster(t)
+	awaitCheck := func(code int) result {
+		var r result
+		eventually(t, "the verdict", func() bool {
+			r = tidemark(slices.Concat([]string{"config", "check", c.tokens}, c.address["a"])...)
+			return r.code == code
+		})
+		return r
+	}
+	write(t, c.dir+"acl", allowAll)
+	c.start("a", "--bootstrap", c.tokens, c.acl)
+	awaitCheck(exitDone)
+
+	write(t, c.dir+"acl", adminOnly)
+	advice := awaitCheck(exitError).stderr
+	write(t, c.dir+"acl", advice[strings.Index(advice, "{"):strings.LastIndex(advice, "}")+1])
+	awaitCheck(exitDone)
+	c.start("a", c.tokens)
+}
+
+func TestConfigCheckNamesAKeptBootstrapBesideABadFile(t *testing.T) {
+	t.Parallel()
+	c := newGuardedCluster(t)
+	c.start("a", "--bootstrap")
+	c.start("b")
+	c.at("a", "members", "add", "b", c.running["b"].Peer).ok(t)
+	tidemark(slices.Concat([]string{"config", "check", "--bootstrap", "--tokens=missing"}, c.address["a"])...).
+		fails(t, exitError, "tokens file missing", "Remove --bootstrap")
 }
 
 func TestAnOpenMemberBesideAGuardedOneServesNobody(t *testing.T) {

@@ -262,5 +262,5 @@ func (c *restoreCommand) describe(t *tool, r engine.Restored) string {
 	if c.Keys != "" {
 		start += " --keys " + quote(c.Keys)
 	}
-	return text + "\nStart the server with this command. To found a cluster, add --bootstrap and the flags of a member.\n  " + start
+	return text + "\nStart the server with this command, and its flags for access: a backup has no tokens and no ACL.\nTo found a cluster, add --bootstrap and the flags of a member.\n  " + start
 }

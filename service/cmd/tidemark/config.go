@@ -22,7 +22,7 @@ import (
 func (f *serveFlags) BeforeResolve(line *kong.Context) error {
 	flags := line.Selected().Flags
 	path := line.FlagValue(flagNamed(line, "config")).(string)
-	f.mistakes = slices.Concat(unknownVariableErrors(), repeatedFlags(line))
+	f.mistakes = slices.Concat(unknownVariableErrors(), misplacedTokens(), repeatedFlags(line))
 	if path == "" {
 		f.mistakes = append(f.mistakes, emptySettings(line, "", nil)...)
 		return nil

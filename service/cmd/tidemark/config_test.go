@@ -23,6 +23,7 @@ func TestAnEmptySettingStopsTheStart(t *testing.T) {
 			write(t, "empty.json", fmt.Sprintf(`{%q: ""}`, key))
 			refused(t, fmt.Sprintf("the key %q in empty.json is empty", key), "--config=empty.json")
 			refused(t, "the flag --"+key+" is empty", "--"+key+"=")
+			refused(t, "the flag --"+key+" is empty", "--"+key+"= ")
 			refused(t, "the flag --"+key+" is empty", "--config=set.json", "--"+key+"=")
 			t.Setenv(variableOf(key), "")
 			refused(t, "the variable "+variableOf(key)+" is empty")
@@ -74,6 +75,30 @@ func TestAMisspeltVariableStopsTheStart(t *testing.T) {
 			refused(t, "has no effect", "--memory")
 		})
 	}
+}
+
+func TestTheTokensFileInAVariableOfClientsStopsTheStart(t *testing.T) {
+	t.Chdir(t.TempDir())
+	token := tidemark("token", "ann", "--tokens=tokens").ok(t)
+	for name, forClients := range map[string]string{"TIDEMARK_TOKEN": token, "TIDEMARK_TOKEN_FILE": write(t, "ann", token)} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv(name, "tokens")
+			refused(t, "use TIDEMARK_TOKENS", "--memory")
+			t.Setenv(name, forClients)
+			tidemark("config", "check", "--memory").ok(t)
+		})
+	}
+}
+
+func TestDevRefusesARepeatedKey(t *testing.T) {
+	dir := t.TempDir()
+	_, err := readDevConfig(write(t, dir+"/a.json", `{"keys": "old", "keys": "new"}`))
+	require.ErrorContains(t, err, `the key "keys" is repeated`)
+}
+
+func TestConfigCheckRefusesTheNameThatAStartRefuses(t *testing.T) {
+	t.Chdir(t.TempDir())
+	refused(t, "is not the name of a member", "--name=a b", "--peer-listen=127.0.0.1:0")
 }
 
 func TestConfigCheckNamesAllStepsAtOnce(t *testing.T) {

@@ -120,7 +120,7 @@ func readDevConfig(path string) (map[string]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return config, nil
+	return config, errors.Join(repeatedKeys(path, data)...)
 }
 
 func (s *child) writeConfig() (err error) {

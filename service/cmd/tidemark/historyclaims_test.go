@@ -101,5 +101,6 @@ var restoreSentences = []restoreSentence{
 		c.rootOwns = true
 	}),
 	restoreSays(`  tidemark serve --data (.+)`, func(c *restoreClaims, parts []string) { c.serves = parts[0] }),
-	restoreSays(`(Start the server with this command\. To found a cluster, add --bootstrap and the flags of a member\.)?`, func(*restoreClaims, []string) {}),
+	restoreSays(`Start the server with this command, and its flags for access: a backup has no tokens and no ACL\.`, func(*restoreClaims, []string) {}),
+	restoreSays(`(To found a cluster, add --bootstrap and the flags of a member\.)?`, func(*restoreClaims, []string) {}),
 }

@@ -71,6 +71,9 @@ func (f *serveFlags) addCluster(s *settings) (err error) {
 	case f.ReplicationFactor > engine.MaxReplicas:
 		return fmt.Errorf("--replication-factor is %d, want 0 to %d", f.ReplicationFactor, engine.MaxReplicas)
 	}
+	if err := engine.CheckMemberName(f.Name); err != nil {
+		return fmt.Errorf("--name: %w", err)
+	}
 	p := &peerSettings{
 		advertise:      f.PeerAdvertise,
 		allowAnonymous: f.PeerAllowAnonymous,

@@ -231,7 +231,7 @@ func awaitEnd(logs *engine.Engine, ended <-chan error, stop func()) error {
 type checkCommand struct{ serveFlags }
 
 func (*checkCommand) Help() string {
-	return `It reads the configuration, the keys, the certificates, the tokens, the ACL, and the identity and the meta log of the data directory. It opens no port and takes no lock, so it works beside a running server. It refuses all that "serve" would refuse, and lists each cause. It warns of a user in the ACL that no token has.
+	return `It reads the configuration, the keys, the certificates, the tokens, the ACL, and the identity and the meta log of the data directory. It opens no port and takes no lock, so it works beside a running server. It refuses the settings and files that "serve" would refuse, and lists each cause. It does not see whether a port is free, or what the other members say. It warns of a user in the ACL that no token has.
 
 Encrypted data needs --keys. The command refuses a key file that lacks a key of the stored data, but it does not see backups. Trimmed records count until their segment is gone, so an idle partition may need an old key for ever.
 

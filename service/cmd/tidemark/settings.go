@@ -185,11 +185,12 @@ func (f *serveFlags) load(logs io.Writer) (*settings, error) {
 	refusal = errors.Join(refusal, reach.Check(s.ports()))
 	var keysErr error
 	s.engine.Codec, keysErr = loadKeys(f.Keys)
+	refusal = errors.Join(refusal, s.checkBootstrap())
 	if err := errors.Join(keysErr, s.loadGuards()); err != nil {
 		return nil, errors.Join(refusal, err)
 	}
 	if s.peers != nil {
 		s.advertise()
 	}
-	return s, errors.Join(refusal, s.checkBootstrap())
+	return s, refusal
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/service/auth"
 )
 
 // This file catches input that would be misread without a word.
@@ -76,7 +77,7 @@ func checkNotEmpty(line *kong.Context, flag *kong.Flag, path string, file map[st
 		value, isSet = file[flag.Name]
 		source = fmt.Sprintf("the key %q in %s", flag.Name, path)
 	}
-	if isSet && value == "" {
+	if isSet && strings.TrimSpace(value) == "" {
 		return fmt.Errorf("%s is empty: give it a value, or remove it", source)
 	}
 	return nil
@@ -103,6 +104,17 @@ func (t *tool) warnOfVariables(command *kong.Node) {
 func unknownVariableErrors() (errs []error) {
 	for _, name := range unknownVariables(os.Environ()) {
 		errs = append(errs, fmt.Errorf("the variable %s has no effect: correct its spelling, or unset it", name))
+	}
+	return errs
+}
+
+// misplacedTokens returns an error for each variable of clients that names a server's tokens file.
+func misplacedTokens() (errs []error) {
+	for _, name := range []string{"TIDEMARK_TOKEN", "TIDEMARK_TOKEN_FILE"} {
+		path := os.Getenv(name)
+		if _, err := auth.Load(auth.Config{TokensFile: path}); path != "" && err == nil {
+			errs = append(errs, fmt.Errorf("the variable %s is for clients, but %s has the tokens of a server: use TIDEMARK_TOKENS", name, path))
+		}
 	}
 	return errs
 }

@@ -80,7 +80,8 @@ func (c Config) checkPeers() error {
 		return nil
 	}
 	return fmt.Errorf("%s, and anyone who reaches that port could act as a member, and read and change all logs: set --peer-cert, --peer-key and --peer-ca "+
-		"(\"tidemark certs dev --members a,b,c\" makes them for a trial). If only members can reach it, set --peer-allow-anonymous", exposure)
+		"(\"tidemark certs dev --members a,b,c\" makes them for a trial). If only members can reach it, set --peer-allow-anonymous. "+
+		"Members with and without certificates cannot talk, so a running cluster needs that flag until all members restart together", exposure)
 }
 
 // exposure says why other machines can reach the port, or returns "".

@@ -81,9 +81,7 @@ func Open(set *logset.Set, o peers.Options, chunkSize int) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := dir.RememberGuards(o.OwnAccess()); err != nil {
-		dir.Logger.Warn("cannot note how this member checks its callers; the next start tries again", "error", err)
-	}
+	dir.RememberGuards(o.OwnAccess())
 
 	host := replica.NewHost(replica.Config{Options: o, Dir: dir, Catalog: set.Catalog, Env: set.Env(nil), ChunkSize: chunkSize})
 	m := assemble(host, set, dirLock)

@@ -124,7 +124,7 @@ func admission(a *pb.Access, allowed bool) string {
 	return "refused"
 }
 
-// refresh puts reloaded files into the hellos, and logs each new warning.
+// refresh puts reloaded files into the hellos and into the directory's guards, and logs each new warning.
 func (t Access) refresh() {
 	if t.options.Access == nil {
 		return
@@ -135,6 +135,13 @@ func (t Access) refresh() {
 		guarded = all[i].peer.Name
 	}
 	t.guarded.Store(&guarded)
+
+	t.mu.Lock()
+	before := t.mu.access
+	t.mu.Unlock()
+	if storage.GuardsOf(own) != storage.GuardsOf(before) {
+		t.dir.RememberGuards(own)
+	}
 
 	t.mu.Lock()
 	defer t.mu.Unlock()

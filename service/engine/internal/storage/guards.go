@@ -13,40 +13,46 @@ import (
 // Older versions ignore the Guards in server.json, and may drop them.
 type Guards struct {
 	Credentials bool `json:"credentials,omitempty"` // tokens or client CAs
-	ACL         bool `json:"acl,omitempty"`
+	ACL         bool `json:"acl,omitempty"`         // one that does not allow everything
 }
+
+const allowAll = `{"rules": [{"principals": ["*"], "actions": ["*"], "logs": ["*"], "effect": "allow"}]}`
 
 // GuardsOf returns the guards of a server with that access, which may be nil.
 func GuardsOf(a *pb.Access) Guards {
 	return Guards{Credentials: a.GetTokens() != 0 || a.GetClientCas() != 0, ACL: a.GetAcl() != 0}
 }
 
-// CheckGuards refuses a member that has lost a guard, unless a flag opens it to anyone. It needs the identity.
+// CheckGuards refuses a member that has lost a guard. It needs the identity.
+//
+// AllowAnonymous lets a member give up its credentials, but not its ACL: the rules are then all that limits a stranger.
 func (d *Dir) CheckGuards(a *pb.Access) error {
 	id, now := d.Identity(), GuardsOf(a)
-	if a == nil || a.AllowAnonymous || id.MemberID == 0 {
+	if a == nil || id.MemberID == 0 {
 		return nil
 	}
 	var lost []error
-	if id.Guards.Credentials && !now.Credentials {
+	if id.Guards.Credentials && !now.Credentials && !a.AllowAnonymous {
 		lost = append(lost, reason.New(reason.Invalid, "%s has demanded credentials, and would now serve its cluster's logs to anyone: "+
 			"set --tokens or --client-ca again. To turn authentication off, set --allow-anonymous", d.Path))
 	}
 	if id.Guards.ACL && !now.ACL {
 		lost = append(lost, reason.New(reason.Invalid, "%s has had an ACL, and would now let each caller do everything: "+
-			"set --acl again. To give up the rules, let the ACL allow everything", d.Path))
+			"set --acl again. To give up the rules, first run the member with this ACL: %s", d.Path, allowAll))
 	}
 	return errors.Join(lost...)
 }
 
-// RememberGuards saves the guards for the next CheckGuards.
-func (d *Dir) RememberGuards(a *pb.Access) error {
+// RememberGuards saves the guards for the next CheckGuards. It logs a failure.
+func (d *Dir) RememberGuards(a *pb.Access) {
 	d.saving.Lock()
 	defer d.saving.Unlock()
 	id := *d.Identity()
 	if a == nil || id.Guards == GuardsOf(a) {
-		return nil
+		return
 	}
 	id.Guards = GuardsOf(a)
-	return d.Space.Ballast.Lend(ForMaintenance, func() error { return d.writeIdentity(id, "") })
+	if err := d.Space.Ballast.Lend(ForMaintenance, func() error { return d.writeIdentity(id, "") }); err != nil {
+		d.Logger.Warn("cannot note how this member checks its callers; the next start tries again", "error", err)
+	}
 }

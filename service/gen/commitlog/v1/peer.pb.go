@@ -359,7 +359,7 @@ func (x *Hello) GetAccess() *Access {
 // Access says which clients a server lets in, and does not reveal its files.
 type Access struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The digests of the files in force; 0: the server has no such file.
+	// The digests of the files in force; 0: the server has no such file, or its ACL allows everything.
 	Tokens    uint64 `protobuf:"fixed64,1,opt,name=tokens,proto3" json:"tokens,omitempty"`
 	ClientCas uint64 `protobuf:"fixed64,2,opt,name=client_cas,json=clientCas,proto3" json:"client_cas,omitempty"`
 	Acl       uint64 `protobuf:"fixed64,3,opt,name=acl,proto3" json:"acl,omitempty"`
