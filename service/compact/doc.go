@@ -28,7 +28,8 @@
 //   - The item at the last position of the runs stays, even if it is an expired tombstone. So a
 //     reader that has seen the last item knows that it is at the end.
 //   - A crash, an I/O error or a full disk loses nothing. Compaction commits one run at a time, by
-//     replacing the manifest. Only then does it drop the input of that run.
+//     replacing the manifest. Only then does it drop the input of that run. With Pass.Step, that
+//     input may be a single segment of an older run.
 //   - Readers go on while runs are replaced. A reader that stalls delays nothing.
 //   - [Open] reports a lost manifest, a lost run, and a tail from an older or newer copy.
 //
@@ -52,8 +53,8 @@
 // The manifest is a [Manifest] as one line of JSON. A second line has the CRC-32C of the first,
 // without its newline, as eight hex digits.
 //
-// A run is a write-ahead log that starts at LSN 1, unless it has Run.Replaced records. Its meta is the name of
-// its directory. Each of its records has four unsigned varints, and then the caller's data:
+// A run is a write-ahead log. Its records start at the LSN after Run.Replaced, which is usually 0. Its meta is
+// the name of its directory. Each of its records has four unsigned varints, and then the caller's data:
 //
 //	first    the first position of the record
 //	count    the number of its positions, with those of dropped items; at least 1

@@ -51,6 +51,7 @@ type Log struct {
 
 	// compacting is held during Compact and Stage, and taken before commits.
 	compacting gate.Mutex
+	dropErr    error // of the last dropReplaced; under compacting
 
 	// commits is held while the manifest changes.
 	commits struct {

@@ -115,7 +115,7 @@ func (l *Log) Compact(ctx context.Context, pass Pass) error {
 	for {
 		r := &round{Log: l, Pass: pass, began: time.Now(), keys: newKeyTable(), pacer: pacer{ctx, pass.Share, time.Now()}}
 		if err := r.run(); err != nil || r.before >= pass.Before {
-			return err
+			return l.explain(err)
 		}
 	}
 }
@@ -171,7 +171,7 @@ func (r *round) run() (err error) {
 	at := r.current.Load()
 	end := at.End
 	for _, source := range at.open {
-		if err := r.copyRun(source); err != nil {
+		if err := r.copyRun(source.Name); err != nil {
 			return err
 		}
 	}
@@ -286,7 +286,12 @@ func (r *round) eachDirty(before wal.LSN, visit func(wal.LSN, Record) (more bool
 	return nil
 }
 
-func (r *round) copyRun(source *run) error {
+// copyRun takes a name, since the steps so far may have closed the run and opened it again.
+func (r *round) copyRun(name string) error {
+	source := r.runNamed(name)
+	if source == nil { // a Trim has dropped it
+		return nil
+	}
 	for _, p := range source.pieces(r.step()) {
 		if r.out.full() || r.exceedsStep(p.size) {
 			if err := r.finish(p.rest.First, 0, p.rest); err != nil {

@@ -1,6 +1,8 @@
 package compact
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/tidemark/tidemark/wal"
@@ -63,23 +65,32 @@ func (l *Log) runNamed(name string) *run {
 	return nil
 }
 
-// dropReplaced deletes the segments that have only replaced records. The caller holds commits. An error only
-// leaves them until their run is replaced as a whole.
+// dropReplaced deletes the segments that have only replaced records. The caller holds commits and compacting. An
+// error does not end the pass: the segments go with their run, if the disk has room until then.
 func (l *Log) dropReplaced() {
+	l.dropErr = nil
 	for i, r := range l.current.Load().open {
 		if r.Replaced > 0 {
-			l.truncateRun(i)
+			l.dropErr = cmp.Or(l.dropErr, l.truncateRun(i))
 		}
 	}
 }
 
-func (l *Log) truncateRun(i int) {
+// explain adds to the error of a pass why its steps have freed no space.
+func (l *Log) explain(err error) error {
+	if err == nil || l.dropErr == nil {
+		return err
+	}
+	return fmt.Errorf("%w; replaced records still take space: %v", err, l.dropErr)
+}
+
+func (l *Log) truncateRun(i int) error {
 	next := *l.current.Load()
 	// The descriptors of the old log would keep the space. Its readers go on in the new layout.
 	old := next.open[i]
 	reopened, err := openRun(l.dir, old.Run, old.fs, l.codec)
 	if err != nil {
-		return
+		return err
 	}
 	next.open = slices.Clone(next.open)
 	next.open[i] = reopened
@@ -87,8 +98,9 @@ func (l *Log) truncateRun(i int) {
 	old.log.Close()
 
 	options := &wal.Options{FS: old.fs, Codec: l.codec, MustExist: true, Sync: wal.SyncNone, MaxRecordSize: maxRecordSize, Logger: noLogger}
-	if log, err := wal.Open(old.dir, options); err == nil {
-		log.TruncateFront(old.firstLSN())
-		log.Close()
+	log, err := wal.Open(old.dir, options)
+	if err != nil {
+		return err
 	}
+	return cmp.Or(log.TruncateFront(old.firstLSN()), log.Close())
 }

@@ -1,9 +1,11 @@
 package compact
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -105,4 +107,90 @@ func TestATrimAndASalvageWorkWithinAHalfReplacedRun(t *testing.T) {
 	pass.Room = func(int64) error { return r.Trim(tableKeys/2, 1) }
 	require.NoError(t, r.Compact(ctx, pass))
 	require.Equal(t, compactedTable()[tableKeys/2-2:], positions(t, r.Log, 0))
+}
+
+// stopWithinTheRun ends a pass with steps of that size as soon as it has replaced a part of a run.
+func (r *rig) stopWithinTheRun(step int64) {
+	stop, before := errors.New("stop"), r.Manifest().Runs[0]
+	pass := Pass{Step: func() int64 { return step }}
+	pass.Room = func(int64) error {
+		if r.Manifest().Runs[0] != before {
+			return stop
+		}
+		return nil
+	}
+	require.ErrorIs(r.t, r.Compact(ctx, pass), stop)
+	require.Equal(r.t, pieceVersion, r.Manifest().Version)
+}
+
+func TestAPassKeepsItsStepsSmallInARunThatAnEarlierOneHasBegun(t *testing.T) {
+	r := startTable(t)
+	r.stopWithinTheRun(13 * valueSize)
+	require.NoError(t, r.Compact(ctx, smallSteps()))
+	for _, run := range r.Manifest().Runs {
+		require.Less(t, run.Bytes, int64(7*valueSize), "a segment has six values")
+	}
+	require.Equal(t, compactedTable(), positions(t, r.Log, 0))
+}
+
+func TestAReaderGoesOnWhileItsRunIsHalfReplaced(t *testing.T) {
+	r := startTable(t)
+	var got []uint64
+	for record, err := range r.Records(2) {
+		require.NoError(t, err)
+		got = append(got, record.First)
+		if len(got) == 1 {
+			r.stopWithinTheRun(13 * valueSize)
+		}
+	}
+	require.Subset(t, got, compactedTable())
+	require.IsIncreasing(t, got)
+}
+
+func TestRestartsWithinAHalfReplacedRunAddNoFiles(t *testing.T) {
+	r := startTable(t)
+	r.stopWithinTheRun(1)
+	dir := "runs/" + r.Manifest().Runs[1].Name
+	before, err := r.disk.ReadDir(dir)
+	require.NoError(t, err)
+	for range 3 {
+		r.Close()
+		r.Log, err = Open("runs", r.tail, pairs, r.options())
+		require.NoError(t, err)
+	}
+	after, err := r.disk.ReadDir(dir)
+	require.NoError(t, err)
+	require.Len(t, after, len(before))
+	require.Subset(t, positions(t, r.Log, 0), compactedTable())
+}
+
+func TestAPassWithoutRoomSaysWhyItsStepsHaveFreedNothing(t *testing.T) {
+	r := startTable(t)
+	require.NoError(t, r.tail.Rotate())
+	require.NoError(t, r.tail.Reclaim(ctx))
+	r.disk.SetLimit(r.disk.Used() + r.Manifest().Bytes()/2)
+	old := r.Manifest().Runs[0].Name
+	r.disk.Fail(waltest.Fault{Sticky: true, Err: syscall.EACCES, Match: func(c waltest.Call) bool { return c.Changes() && strings.Contains(c.Name, old) }})
+	err := r.Compact(ctx, smallSteps())
+	require.ErrorIs(t, err, wal.ErrNoSpace)
+	require.ErrorContains(t, err, "permission denied")
+
+	r.disk.Heal()
+	require.NoError(t, r.Compact(ctx, smallSteps()))
+	require.Equal(t, compactedTable(), positions(t, r.Log, 0))
+}
+
+func TestAReplicaCopiesAHalfReplacedRunOverItsOwn(t *testing.T) {
+	source, replica := startTable(t), startTable(t)
+	source.put("k1=new")
+	require.NoError(t, source.Compact(ctx, Pass{Step: func() int64 { return 2 * tableKeys * valueSize }}))
+	source.stopWithinTheRun(1)
+	replica.stopWithinTheRun(1)
+	m := source.Manifest()
+	fetch := func(_ context.Context, from uint64) (Chunk, error) { return source.Chunk(from, m.End, valueSize) }
+	require.NoError(t, replica.Stage(ctx, Pass{Before: m.Tail}, m.End, fetch))
+	require.NoError(t, replica.tail.Reset(m.Tail))
+	require.NoError(t, replica.Settle())
+	require.Equal(t, positions(t, source.Log, 0), positions(t, replica.Log, 0))
+	require.Equal(t, version, replica.Manifest().Version)
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -9,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/testkit/codectest"
+	"github.com/tidemark/tidemark/service/compact"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -121,6 +123,28 @@ func TestCompactionFreesADiskThatIsFullAlready(t *testing.T) {
 	}
 }
 
+func TestAppendsToATableLeaveRoomForItsCompaction(t *testing.T) {
+	t.Parallel()
+	greedy := lazyTable(1)
+	greedy.IgnoreReserve = true
+	for reserve, config := range map[int64]*pb.LogConfig{-1: lazyTable(1), 1: lazyTable(1), 0: greedy} {
+		synctest.Test(t, func(t *testing.T) {
+			r := onSmallDisk(t, new(int64(smallDisk)), Options{Reserve: reserve}, config)
+			r.putRows(tableRows / 8)
+			var refusal error
+			for refusal == nil {
+				time.Sleep(50 * time.Millisecond)
+				refusal = r.putRow(0)
+			}
+			require.ErrorContains(t, refusal, "try again once compaction has dropped the replaced records")
+			r.logs.Clean(ctx)
+			require.NoError(t, r.CompactionErr(), "with the reserve %d", reserve)
+			time.Sleep(time.Second)
+			r.putRows(tableRows / 4)
+		})
+	}
+}
+
 func TestAFullTableWithoutGarbageIsLeftAloneUntilKeysAreDeleted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -140,7 +164,7 @@ func TestAFullTableWithoutGarbageIsLeftAloneUntilKeysAreDeleted(t *testing.T) {
 		time.Sleep(time.Hour)
 		clean()
 		require.NoError(t, r.CompactionErr())
-		require.Less(t, len(passes), 12)
+		require.Less(t, len(passes), rows/10, "passes while the table grows")
 		clear(passes)
 		for range 100 {
 			clean()
@@ -194,4 +218,38 @@ func TestMembersCompactTheirFullDisks(t *testing.T) {
 		}
 		f.await("an append", func() bool { return put(0) == nil })
 	})
+}
+
+func TestADumpMissesNothingWhileSmallStepsReplaceItsRun(t *testing.T) {
+	t.Parallel()
+	r := onFiles(t, lazyTable(1))
+	const rows = 50
+	for key := range rows {
+		r.put(pack(&pb.Record{Key: fmt.Append(nil, key), Value: make([]byte, 4*rowSize)}), Conditions{})
+	}
+	require.NoError(t, r.CompactLog(ctx, "a"))
+	require.Len(t, r.log().Manifest().Runs, 1)
+	name := r.log().Manifest().Runs[0].Name
+
+	stop := errors.New("stop")
+	pass := compact.Pass{Before: 1, Step: func() int64 { return 1 }}
+	pass.Room = func(int64) error {
+		if runs := r.log().Manifest().Runs; len(runs) > 2 && runs[2].Name == name {
+			return stop
+		}
+		return nil
+	}
+	dumped := 0
+	report, err := Dump(ctx, r.options.Dir, "a", 0, func(_ uint64, _ wal.LSN, e entry.Entry) error {
+		if dumped == 0 {
+			require.ErrorIs(t, r.log().Runs().Compact(ctx, pass), stop)
+		}
+		if e.Kind == entry.KindRecords {
+			dumped++
+		}
+		return nil
+	})
+	require.NoError(t, err)
+	require.Empty(t, report.Findings)
+	require.Equal(t, rows, dumped)
 }

@@ -35,7 +35,7 @@ func (c *partitionCheck) walkRuns(ctx context.Context, visit func(wal.LSN, entry
 		if err := run.walk(ctx, visit); err != nil {
 			return err
 		}
-		if len(run.found.Findings) == 0 || run.isCurrent() {
+		if run.isSound() || run.isCurrent() {
 			for _, f := range run.found.Findings {
 				c.report.add(f)
 			}
@@ -51,6 +51,14 @@ type runCheck struct {
 	*partitionCheck
 	run   compact.Run
 	found Report
+	last  wal.LSN // of the last record that the pass has come to
+}
+
+func (c *runCheck) isSound() bool { return len(c.found.Findings) == 0 && c.last == c.run.Records }
+
+// isReplaced reports whether an earlier run has the place of these records. A server may be deleting them.
+func (c *runCheck) isReplaced(piece recovery.Piece) bool {
+	return piece.LSN <= c.run.Replaced && (piece.Kind != recovery.PieceGap || piece.Last <= c.run.Replaced)
 }
 
 func (c *runCheck) isCurrent() bool {
@@ -74,12 +82,17 @@ func (c *runCheck) walk(ctx context.Context, visit func(wal.LSN, entry.Entry) er
 		}
 	}
 	next, lost := c.run.First, new(uint64) // lost is the end of the last damage, which the next entry sets
+	c.last = c.run.Replaced
 	for piece, err := range recovery.Rescue(recovery.Config{FS: c.directory.FS(), Dir: dir, Live: true}) {
-		if err == nil && piece.Kind == recovery.PieceRecord && piece.LSN <= c.run.Replaced {
+		if err == nil && c.isReplaced(piece) {
 			continue
 		}
 		var e entry.Entry
 		if err == nil && piece.Kind == recovery.PieceRecord {
+			if piece.LSN != c.last+1 && !c.isCurrent() { // Rescue skips the segments that a small step drops meanwhile
+				return nil
+			}
+			c.last = piece.LSN
 			e, err = c.decode(piece)
 		} else if err == nil && piece.Kind == recovery.PieceGap {
 			err = piece.Why

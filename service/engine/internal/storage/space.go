@@ -65,6 +65,13 @@ type Space struct {
 	trying      gate.Mutex                                      // is held while trialDir exists
 	decline     decline
 
+	// besideStep has the bytes that appends to compacted logs may take: see takeBesideStep.
+	besideStep struct {
+		sync.Mutex
+		room     int64
+		measured time.Time
+	}
+
 	mu struct {
 		sync.Mutex
 		room     int64 // as measured, less the appends since
@@ -113,6 +120,11 @@ func (s *Space) measureDisk() (int64, error) {
 
 // Take books size bytes for an append to a log.
 func (s *Space) Take(where string, size int64, config *pb.LogConfig) error {
+	if config.GetCompact() && (config.IgnoreReserve || !s.hasDefaultReserve()) {
+		if err := s.takeBesideStep(where, size, config); err != nil {
+			return err
+		}
+	}
 	if s.measure == nil {
 		return nil
 	}
@@ -162,7 +174,7 @@ func (s *Space) gaugeOf(free, total int64) Gauge {
 	s.Ballast.want.Store(min(ballastBase+int64(s.Load.Partitions())*ballastPerPartition, total/ballastShare))
 	floor := min(total/floorShare, maxFloor)
 	reserve := max(s.reserved(total), floor)
-	return Gauge{Free: free - s.Ballast.Missing(), Reserve: reserve, Floor: floor, Margin: min(total/reserveShare, maxReserve), usable: reserve - floor}
+	return Gauge{Free: free - s.Ballast.Missing(), Reserve: reserve, Floor: floor, Margin: defaultReserve(total), usable: reserve - floor}
 }
 
 // Spare returns the bytes that new copies of partitions may take.
@@ -210,7 +222,13 @@ func (s *Space) reserved(total int64) int64 {
 	if percent := s.options.ReservePercent; percent > 0 {
 		return int64(float64(total) * min(percent, 100) / 100)
 	}
-	return max(0, cmp.Or(s.options.Reserve, min(total/reserveShare, maxReserve)))
+	return max(0, cmp.Or(s.options.Reserve, defaultReserve(total)))
+}
+
+func defaultReserve(total int64) int64 { return min(total/reserveShare, maxReserve) }
+
+func (s *Space) hasDefaultReserve() bool {
+	return s.options.Reserve == 0 && s.options.ReservePercent == 0
 }
 
 // Full returns an error with the reason NoSpace if the disk lacks bytes for appends, or has a [Space.HiddenShortage].

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"sync/atomic"
+	"time"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -12,16 +13,46 @@ import (
 
 // This file says when compaction must start, and how much of the disk it may take.
 
-// Room returns the bytes that appends may take before the disk counts as full. It is math.MaxInt64 if that is unknown.
+// Room returns the bytes that appends to compacted logs may take before the disk counts as full. It is huge if that is unknown.
 func (s *Space) Room() int64 {
+	room := s.roomBesideStep()
 	if s.measure != nil {
-		if room, err := s.measure(); err == nil {
-			return room - minRoom
+		if besideReserve, err := s.measure(); err == nil {
+			room = min(room, besideReserve)
 		}
-	} else if free, total := s.Size(); total > 0 {
-		return free - minRoom
 	}
-	return math.MaxInt64
+	return room - minRoom
+}
+
+// stepRoom returns the bytes that a compaction needs on a disk of total bytes: one segment, and half as much again.
+func stepRoom(total int64) int64 { return defaultReserve(total) / 4 * 3 }
+
+func (s *Space) roomBesideStep() int64 {
+	free, total := s.Size()
+	if total == 0 {
+		return math.MaxInt64
+	}
+	return free - stepRoom(total)
+}
+
+// takeBesideStep books an append to a compacted log that the default reserve does not stop. If such a log
+// took the room of its own compaction, only a trim could free the disk again.
+func (s *Space) takeBesideStep(where string, size int64, config *pb.LogConfig) error {
+	b := &s.besideStep
+	b.Lock()
+	defer b.Unlock()
+	if time.Since(b.measured) > measureWhenShort {
+		b.room = s.roomBesideStep()
+		b.measured = time.Now()
+	}
+	if s.measure == nil { // otherwise Take notes the room
+		s.decline.note(b.room)
+	}
+	if size > b.room {
+		return reason.New(reason.NoSpace, "%s: only the room for compaction is left on the disk; %s", where, RoomAdviceFor(config))
+	}
+	b.room -= size
+	return nil
 }
 
 // segmentSize returns the size of a partition's largest segment. A compaction frees whole segments, and
@@ -44,7 +75,7 @@ func (s *Space) CompactionStep() int64 {
 	if total == 0 {
 		return math.MaxInt64
 	}
-	reserve := s.reserved(total)
+	reserve := max(s.reserved(total), stepRoom(total))
 	return max((free-reserve)/4, min(free, reserve)/3*2)
 }
 
