@@ -17,5 +17,5 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The disk of {{ $labels.instance }} lacks bytes or inodes, or has reached a quota.
-          description: Run "tidemark status". Free space, or trim or delete a log.
+          description: Run "tidemark status". Free space, or trim or delete a log that is not compacted.
           runbook_url: https://github.com/tidemark/tidemark/blob/main/docs/server/promises.md#a-full-disk

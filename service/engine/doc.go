@@ -18,7 +18,7 @@
 //	logs/<id>/<partition>.<generation>/  the same for a replica that a move or a repair has brought to a member
 //	logs/<id>/<partition>.damaged     that replica has met damage, and must not run again; also with a generation
 //	.gave-up                          in meta/ or a wal/ of a single server: an operator has accepted a loss there
-//	ballast                           space that a member frees when its disk is full
+//	ballast                           space that a member, or a server with transactions, frees when its disk is full
 //	damaged                           a member has met damage in its meta log or its journal, and must not start again
 //	checked-key-ids                   saves Open from checking the same keys against all logs again
 //	restoring                         a restore has not ended, so Open refuses the directory

@@ -38,6 +38,7 @@ type Options struct {
 
 	// Reserve is the number of bytes on the disk that appends leave free, except in logs with
 	// ignore_reserve. 0 means 5 % of the file system, and at most 5 GiB. A negative value means none.
+	// Appends to a compacted log always leave three quarters of that default, for its compaction.
 	Reserve int64
 
 	// ReservePercent, if it is above 0, replaces Reserve by that percentage of the file system.

@@ -22,9 +22,10 @@ func (*compactCommand) Help() string {
 		"RECLAIMED counts from the start of the server. \"tidemark logs\" prints the same table.\n\n" +
 		"The server also compacts by itself, one partition at a time. It starts at once when the new, full segments are as large as " +
 		"the compacted part. With fewer new records, or for expired tombstones, it first waits a minute, plus a second for each 64 KiB " +
-		"of the compacted part. The log's settings min_dirty_ratio, segment_ms and max_compaction_lag_ms change that.\n\n" +
+		"of the compacted part. The log's settings min_dirty_ratio, segment_ms and max_compaction_lag_ms change that. " +
+		"Whatever they say, it starts once the new records take as much as is left for appends on the disk.\n\n" +
 		"A compaction works for an eighth of the time, or more if the log grows too fast. It takes up to about 110 MiB of memory. " +
-		"It needs disk space for two segments or an eighth of the partition, whichever is more, and may use half of the reserve. " +
+		"If the disk is nearly full, it works without rests, copies one segment at a time, and may use most of the reserve. " +
 		"A large partition keeps its compacted records in about 16 pieces, and each takes file descriptors. " +
 		"Raise the hard limit, which \"ulimit -Hn\" shows, if you have hundreds of such partitions.\n\n" +
 		"A damaged record stops the compaction of its partition, because its key cannot be read. Reads end there with CORRUPT. " +

@@ -123,10 +123,10 @@ type logFlags struct {
 	Partitions    *uint32 `placeholder:"N" help:"The number of partitions. It can only rise. The default is 1."`
 	Retention     *period `placeholder:"AGE" help:"Drop records that are older, such as 12h or 7d. The default, 0, keeps them."`
 	RetentionSize *size   `placeholder:"SIZE" help:"Drop the oldest segments of a partition above this size. The default, 0, keeps them."`
-	SegmentSize   *size   `placeholder:"SIZE" help:"The size of a file. A change counts from the next start of the server. The default is 64MiB."`
+	SegmentSize   *size   `placeholder:"SIZE" help:"The size of a file. A change counts from the next start of the server. The default is 64MiB. A file takes at most 1/40 of the disk."`
 	MaxRecord     *size   `placeholder:"SIZE" help:"The limit for one record, up to 16MiB. The default is 1MiB. Only Kafka clients can send more than 4MiB."`
 	Compression   *string `enum:"none,gzip,snappy,lz4,zstd" placeholder:"NAME" help:"How to store new batches: ${enum}. The default is none."`
-	IgnoreReserve *bool   `negatable:"" help:"Go on appending when only the reserve is left on the disk."`
+	IgnoreReserve *bool   `negatable:"" help:"Go on appending when only the reserve is left on the disk. A compacted log still leaves room for its compaction."`
 
 	ReplicationFactor *uint32 `placeholder:"N" help:"How many members have each partition; 0 for all. The default is that of the server. A change moves the partitions. A log cannot go back to 0."`
 

@@ -42,7 +42,7 @@ type serveFlags struct {
 
 	Data        string `group:"Storage" env:"TIDEMARK_DATA" default:"./tidemark-data" predictor:"dir" help:"The data directory. It is created if there is none."`
 	Name        string `group:"Storage" env:"TIDEMARK_NAME" help:"The name of this server, which a cluster knows it by. A directory that was used under another name is refused."`
-	Reserve     *space `group:"Storage" env:"TIDEMARK_RESERVE" placeholder:"SIZE" help:"Disk space that appends leave free, such as 10GiB or 5%; 0 for none. The default is 5 % of the disk, and at most 5GiB."`
+	Reserve     *space `group:"Storage" env:"TIDEMARK_RESERVE" placeholder:"SIZE" help:"Disk space that appends leave free, such as 10GiB or 5%; 0 for none. The default is 5 % of the disk, and at most 5GiB. A compacted log always leaves room for its compaction."`
 	Keys        string `group:"Storage" env:"TIDEMARK_KEYS" placeholder:"FILE" predictor:"file" help:"Encrypt the data and its backups with the last key in this file. See \"tidemark keys add\"."`
 	LostKeys    string `group:"Storage" env:"TIDEMARK_LOST_KEYS" mayBeEmpty:"" placeholder:"ID,..." help:"Start although records need these keys, and the file lacks them. Reads of those records fail."`
 	Memory      bool   `group:"Storage" env:"TIDEMARK_MEMORY" help:"Keep the logs in memory only. They are lost when the server stops."`
