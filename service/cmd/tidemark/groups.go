@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/client"
@@ -257,7 +258,7 @@ func (d *destination) UnmarshalText(text []byte) error {
 // offsetIn returns the new offset in one of so many partitions that the command resets.
 func (d destination) offsetIn(ctx context.Context, log *client.Log, p partitionName, partitions int) (uint64, error) {
 	if d.moment != nil {
-		return log.OffsetAt(ctx, d.moment.time)
+		return offsetAtPast(ctx, log, d.moment.time)
 	}
 	o, err := log.Offsets(ctx)
 	end := max(o.GetHighWatermark(), o.GetDurableEnd()) // a reader of uncommitted records gets that far
@@ -270,7 +271,7 @@ func (d destination) offsetIn(ctx context.Context, log *client.Log, p partitionN
 		return o.HighWatermark, nil
 	}
 	if at, err := human.Time(fmt.Sprint(d.offset)); err == nil && end < d.offset/2 { // far from any offset
-		return log.OffsetAt(ctx, at)
+		return offsetAtPast(ctx, log, at)
 	}
 	if partitions > 1 {
 		return 0, needsPartition("an offset in --to", p.log, partitions)
@@ -283,6 +284,15 @@ func (d destination) offsetIn(ctx context.Context, log *client.Log, p partitionN
 		e.Info.Reason = reason.Trimmed
 	}
 	return 0, e
+}
+
+// offsetAtPast refuses a time in the future, which would skip all records. It allows a minute for a wrong clock.
+func offsetAtPast(ctx context.Context, log *client.Log, at time.Time) (uint64, error) {
+	if time.Until(at) > time.Minute {
+		err := reason.New(reason.Invalid, "--to: %s is in the future", formatTime(at.UnixMilli()))
+		return 0, advise(err, `Check its zone. To skip all records, pass "latest".`)
+	}
+	return log.OffsetAt(ctx, at)
 }
 
 func adviseOnGroup(err error) error {

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -50,4 +52,15 @@ func TestGroupsLookAsTheGoldenFileSays(t *testing.T) {
 		groups delete billing --json`)
 	require.Equal(t, harmless(session), session)
 	golden(t, "groups.txt", withoutTimesOfUse(session))
+}
+
+// A user east of Greenwich has typed the time of the clock, and added Z.
+func TestAResetToAFutureTimeSkipsNothing(t *testing.T) {
+	s := connect(t)
+	tidemark("append", "unread").ok(t)
+	at := time.Now().Add(time.Hour)
+	for _, to := range []string{at.UTC().Format(time.RFC3339), fmt.Sprint(at.UnixMilli())} {
+		tidemark("groups", "reset", "g", "-ldefault", "--to", to).fails(t, exitError, "in the future", `"latest"`)
+	}
+	require.Empty(t, s.Engine.Groups())
 }
