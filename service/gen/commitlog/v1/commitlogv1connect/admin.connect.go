@@ -5,12 +5,10 @@
 package commitlogv1connect
 
 import (
-	context "context"
-	sync "sync"
-
 	connect "connectrpc.com/connect/v2"
-
+	context "context"
 	v1 "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	sync "sync"
 )
 
 const (
