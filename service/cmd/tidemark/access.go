@@ -70,7 +70,7 @@ type clientAccess struct{ *settings }
 func (c clientAccess) Access() *pb.Access {
 	digests := c.server.Guard.Digests()
 	return &pb.Access{
-		Tokens: digests.Tokens, ClientCas: digests.ClientCAs, Acl: digests.ACL,
+		Tokens: digests.Tokens, ClientCas: digests.ClientCAs, Acl: digests.ACL, HasAcl: c.auth.ACLFile != "",
 		AllowAnonymous: c.server.AllowAnonymous, KafkaAllowAnonymous: c.server.KafkaAllowAnonymous,
 	}
 }

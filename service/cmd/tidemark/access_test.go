@@ -177,8 +177,9 @@ func TestAMemberGivesUpOnlyAnACLThatAllowsEverything(t *testing.T) {
 
 	write(t, c.dir+"acl", adminOnly)
 	advice := awaitCheck(exitError).stderr
+	c.stop["a"]()
 	write(t, c.dir+"acl", advice[strings.Index(advice, "{"):strings.LastIndex(advice, "}")+1])
-	awaitCheck(exitDone)
+	c.start("a", c.tokens, c.acl)
 	c.start("a", c.tokens)
 }
 

@@ -36,7 +36,7 @@ func (d *Dir) CheckGuards(a *pb.Access) error {
 		lost = append(lost, reason.New(reason.Invalid, "%s has demanded credentials, and would now serve its cluster's logs to anyone: "+
 			"set --tokens or --client-ca again. To turn authentication off, set --allow-anonymous", d.Path))
 	}
-	if id.Guards.ACL && !now.ACL {
+	if id.Guards.ACL && !a.HasAcl {
 		lost = append(lost, reason.New(reason.Invalid, "%s has had an ACL, and would now let each caller do everything: "+
 			"set --acl again. To give up the rules, first run the member with this ACL: %s", d.Path, allowAll))
 	}

@@ -6,12 +6,11 @@
 package commitlogv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -366,6 +365,7 @@ type Access struct {
 	// The flags of these names.
 	AllowAnonymous      bool `protobuf:"varint,4,opt,name=allow_anonymous,json=allowAnonymous,proto3" json:"allow_anonymous,omitempty"`
 	KafkaAllowAnonymous bool `protobuf:"varint,5,opt,name=kafka_allow_anonymous,json=kafkaAllowAnonymous,proto3" json:"kafka_allow_anonymous,omitempty"`
+	HasAcl              bool `protobuf:"varint,6,opt,name=has_acl,json=hasAcl,proto3" json:"has_acl,omitempty"` // also one that allows everything
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -431,6 +431,13 @@ func (x *Access) GetAllowAnonymous() bool {
 func (x *Access) GetKafkaAllowAnonymous() bool {
 	if x != nil {
 		return x.KafkaAllowAnonymous
+	}
+	return false
+}
+
+func (x *Access) GetHasAcl() bool {
+	if x != nil {
+		return x.HasAcl
 	}
 	return false
 }
@@ -1926,14 +1933,15 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\x04keys\x18\" \x01(\v2\x14.commitlog.v1.KeyIdsR\x04keys\x12\x16\n" +
 	"\x06owners\x18( \x01(\bR\x06owners\x12\x16\n" +
 	"\x06raised\x18) \x01(\bR\x06raised\x12,\n" +
-	"\x06access\x18* \x01(\v2\x14.commitlog.v1.AccessR\x06access\"\xae\x01\n" +
+	"\x06access\x18* \x01(\v2\x14.commitlog.v1.AccessR\x06access\"\xc7\x01\n" +
 	"\x06Access\x12\x16\n" +
 	"\x06tokens\x18\x01 \x01(\x06R\x06tokens\x12\x1d\n" +
 	"\n" +
 	"client_cas\x18\x02 \x01(\x06R\tclientCas\x12\x10\n" +
 	"\x03acl\x18\x03 \x01(\x06R\x03acl\x12'\n" +
 	"\x0fallow_anonymous\x18\x04 \x01(\bR\x0eallowAnonymous\x122\n" +
-	"\x15kafka_allow_anonymous\x18\x05 \x01(\bR\x13kafkaAllowAnonymous\"\x1a\n" +
+	"\x15kafka_allow_anonymous\x18\x05 \x01(\bR\x13kafkaAllowAnonymous\x12\x17\n" +
+	"\ahas_acl\x18\x06 \x01(\bR\x06hasAcl\"\x1a\n" +
 	"\x06KeyIds\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\aR\x03ids\"\xee\x01\n" +
 	"\x05Leads\x12\x16\n" +
