@@ -22,11 +22,13 @@ import (
 	"github.com/tidemark/tidemark/service/internal/servertest"
 	"github.com/tidemark/tidemark/service/internal/sockets"
 	"github.com/tidemark/tidemark/service/internal/sockets/memnet"
+	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 )
 
-// A history is a random life of one log, with transactions, trims, compactions, backups, restores and forced
-// promotions. The commands run in this process, on real files. The network is in memory, and the clock is that of synctest.
+// A history is a random life of one log, with transactions, trims, compactions, backups, restores, kills and forced
+// promotions. Some have keys. The commands run in this process, on real files. The network is in memory, and the clock
+// is that of synctest. Real files give no full disk: TestTransactions of package cluster has those.
 //
 //	historymodel_test.go    which records a reader must get
 //	historyreaders_test.go  read, dump and Kafka's consumers
@@ -99,11 +101,13 @@ const (
 	divergedAborted         situation = "diverged aborted records"
 	divergedUndecided       situation = "diverged undecided records"
 	wholeConsumer           situation = "reads by a whole Kafka client"
+	killedWhileOpen         situation = "kills with an open transaction"
+	encryptedRestore        situation = "restores with keys"
 )
 
 var situations = []situation{
 	restoredCompactedMarker, commitWithoutMarker, undoneCommit, overtakenPartition, mergedTransaction,
-	divergedCommitted, divergedAborted, divergedUndecided, wholeConsumer,
+	divergedCommitted, divergedAborted, divergedUndecided, wholeConsumer, killedWhileOpen, encryptedRestore,
 }
 
 // tally counts the situations of all histories.
@@ -122,6 +126,9 @@ type history struct {
 	compacts    bool // the log does
 	pieceSize   int  // of a backup; above 0, the clients go on during its runs
 	clientSteps deck
+
+	keys  string     // the key file, or ""
+	codec *wal.Codec // of that file
 
 	model logModel
 
@@ -157,6 +164,9 @@ func (h *history) tell() {
 }
 
 func (h *history) begin() {
+	if h.seed%3 == 0 {
+		h.addKeys()
+	}
 	h.compacts = !h.oneIn(5)
 	if h.oneIn(3) {
 		h.pieceSize = 100 + h.random.IntN(300)
@@ -169,6 +179,14 @@ func (h *history) begin() {
 		h.producers = append(h.producers, &transactor{name: h.name("producer"), isClassic: h.oneIn(2)})
 	}
 	h.backups = backupModel{dir: filepath.Join(h.root, h.name("backups"))}
+}
+
+func (h *history) addKeys() {
+	h.keys = filepath.Join(h.root, "keys")
+	h.run("keys", "add", h.keys).ok(h.t)
+	var err error
+	h.codec, err = loadKeys(h.keys)
+	require.NoError(h.t, err)
 }
 
 // A deck has each step as often as its weight says.
@@ -235,6 +253,9 @@ func (h *history) note(format string, args ...any) {
 
 // run runs a command.
 func (h *history) run(args ...string) result {
+	if h.keys != "" && (args[0] == "dump" || args[0] == "restore") {
+		args = append(args, "--keys", h.keys)
+	}
 	h.note("tidemark %s", strings.ReplaceAll(strings.Join(args, " "), h.root+"/", ""))
 	var stdout, stderr strings.Builder
 	t := &tool{ctx: h.t.Context(), program: "tidemark", stdout: &stdout, stderr: &stderr, parserOptions: onlyCommand(args[0])}
@@ -245,7 +266,7 @@ func (h *history) run(args ...string) result {
 func (h *history) call(args ...string) result { return h.run(append(args, "-s", h.server.Addr)...) }
 
 func (h *history) start(dir string, member *engine.Cluster) *servertest.Server {
-	options := servertest.Options{Engine: engine.Options{Dir: dir, Cluster: member, BackupPieceSize: h.pieceSize}}
+	options := servertest.Options{Engine: engine.Options{Dir: dir, Cluster: member, Codec: h.codec, BackupPieceSize: h.pieceSize}}
 	options.Engine.Disk = &engine.Disk{Files: files.OS()} // without Space, a member writes no ballast
 	if member != nil {
 		options.Engine.Name = h.name("member")
@@ -263,10 +284,28 @@ func (h *history) moveTo(s *servertest.Server) {
 func (h *history) restart() {
 	h.note("the server restarts")
 	h.kafka.hangUp()
+	isKill := h.seed%2 == 1
+	if isKill {
+		h.kill()
+	}
 	h.server.Restart()
-	if h.standby != nil {
+	if isKill || h.standby != nil {
 		h.awaitCoordinator()
 	}
+}
+
+// kill leaves the files as they are while the server runs.
+func (h *history) kill() {
+	h.note("the server is killed")
+	if len(h.model.open()) > 0 {
+		h.reached[killedWhileOpen]++
+	}
+	dir := h.server.Options.Engine.Dir
+	synctest.Wait()
+	require.NoError(h.t, os.CopyFS(dir+".killed", os.DirFS(dir)))
+	h.server.Stop()
+	require.NoError(h.t, os.RemoveAll(dir))
+	require.NoError(h.t, os.Rename(dir+".killed", dir))
 }
 
 // newRecord has one of few keys, so that compaction drops records.

@@ -102,6 +102,7 @@ func (h *history) promoteStandby() {
 		p.cleanBelow = max(p.cleanBelow, min(lost.partitions[n].cleanBelow, p.end())) // the old leader may keep its runs
 	}
 	require.Contains(h.t, said, `"tidemark append --records -f FILE" appends those records again.`)
+	require.Contains(h.t, said, `append the output of "tidemark dump FILE --keys KEYS" instead.`)
 	require.Contains(h.t, said, "For a partition with transactions, append only *.committed.diverged.")
 	for _, id := range h.model.open() {
 		h.model.decisions[id] = decision{aborted, time.Now()}
@@ -142,7 +143,11 @@ func (h *history) appendDiverged(n int) map[fate][]logRecord {
 		f, isKnown := savedFate[parts[2]]
 		require.True(h.t, isKnown, "the old leader has left the file %s", file.Name())
 		path := filepath.Join(dir, file.Name())
-		records := h.parseRecords(h.run("dump", path).ok(h.t))
+		lines := h.run("dump", path).ok(h.t)
+		if h.keys != "" {
+			require.NoError(h.t, os.WriteFile(path, []byte(lines), 0o600))
+		}
+		records := h.parseRecords(lines)
 		saved[f] = append(saved[f], records...)
 		if f == committed {
 			h.call("append", "-p", fmt.Sprint(n), "--records", "-f", path).ok(h.t)

@@ -108,7 +108,12 @@ func (r *restoring) runCommand() {
 		require.NotEqual(r.t, shortPartition{end: short.end}, short, "the restore names partition %d without a reason", n)
 	}
 	require.Equal(r.t, r.point.series, r.claims.series, "the series")
-	require.Equal(r.t, quote(r.dir), r.claims.serves)
+	serves := quote(r.dir)
+	if r.keys != "" {
+		serves += " --keys " + quote(r.keys)
+		r.reached[encryptedRestore]++
+	}
+	require.Equal(r.t, serves, r.claims.serves)
 	require.Equal(r.t, os.Geteuid() == 0, r.claims.rootOwns, "the files belong to root")
 }
 

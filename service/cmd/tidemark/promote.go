@@ -151,6 +151,7 @@ func (c *promoteCommand) nextSteps(status *client.Status) string {
 		"     If its data is lost, start it on an empty directory, and run \"tidemark members replace NAME\".\n"+
 		"  2. Run \"tidemark members promote NAME\" to let it vote.\n"+
 		"  3. Look at its files *.diverged. \"tidemark append --records -f FILE\" appends those records again.\n"+
+		"     With --keys, the files are encrypted: append the output of \"tidemark dump FILE --keys KEYS\" instead.\n"+
 		"     Add --log and --partition: orders-2.*.diverged has partition 2 of orders. Do not append meta.*.diverged.\n"+
 		"     For a partition with transactions, append only *.committed.diverged. Another file may have aborted records.\n"+
 		"     A file *.undecided has open transactions: append it only if their producers have seen a commit.",

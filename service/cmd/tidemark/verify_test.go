@@ -209,13 +209,14 @@ func TestTheWarningOfDamageEndsWithItsLog(t *testing.T) {
 	s.Stop()
 	flip(t, s.Options.Engine.Dir+"/logs/*/0/wal/*", "a-value-0")
 	flip(t, s.Options.Engine.Dir+"/logs/*/0/wal/*", "b-value-0")
-	s.Restart()
+	_, url, _ := serve(t, "--data", s.Options.Engine.Dir) // the command gives its server the engine later
+	t.Setenv("TIDEMARK_SERVER", url)
 	tidemark("read", "--log", "a").fails(t, exitDamaged, "CORRUPT")
 	tidemark("read", "--log", "b").fails(t, exitDamaged, "CORRUPT")
 
-	require.NoError(t, s.Engine.DeleteLog("b"))
+	tidemark("logs", "delete", "b").ok(t)
 	tidemark("status").fails(t, exitError, "a request has met damage: log a")
-	require.NoError(t, s.Engine.DeleteLog("a"))
+	tidemark("logs", "delete", "a").ok(t)
 	tidemark("logs", "create", "a").ok(t)
 	tidemark("status").ok(t)
 }
