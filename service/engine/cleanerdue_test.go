@@ -12,6 +12,7 @@ import (
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
 )
 
 func TestATrickleOfTombstonesDoesNotKeepTheCleanerBusy(t *testing.T) {
@@ -118,6 +119,16 @@ func TestExpiredRecordsOfASlowLogLeaveTheDisk(t *testing.T) {
 			require.Less(t, time.Since(time.UnixMilli(h.Time)), 25*time.Second, "after %d appends", i)
 			require.Less(t, int(r.log().WAL().LastLSN()-oldest), 20, "entries on the disk")
 		}
+
+		idle := func() []wal.SegmentInfo {
+			for range 5 {
+				time.Sleep(10 * time.Second)
+				require.NoError(t, r.Maintain(ctx))
+			}
+			return r.log().WAL().Segments()
+		}
+		settled := idle()
+		require.Equal(t, settled, idle(), "an idle log gets no new segments")
 	})
 }
 
