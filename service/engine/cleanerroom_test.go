@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -252,4 +253,26 @@ func TestADumpMissesNothingWhileSmallStepsReplaceItsRun(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, report.Findings)
 	require.Equal(t, rows, dumped)
+}
+
+func TestASmallStepWaitsForTheSpaceOfTheOneBefore(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := simulated(t, lazyTable(1))
+		r.putRows(tableRows)
+		require.NoError(t, r.CompactLog(ctx, "a"))
+		whole := r.log().Manifest().Runs
+		var closed time.Time // when a dump closes the first deleted segment
+		r.options.Disk.Space = func(string) (free, total int64, _ error) {
+			if closed.IsZero() && !slices.Equal(whole, r.log().Manifest().Runs) {
+				closed = time.Now().Add(time.Second)
+			}
+			if time.Now().Before(closed) {
+				return 0, 1 << 30, nil
+			}
+			return 5 << 20, 1 << 30, nil
+		}
+		require.NoError(t, r.CompactLog(ctx, "a"))
+		require.NotZero(t, closed)
+	})
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/tidemark/tidemark/service/compact"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/reason"
-	"github.com/tidemark/tidemark/wal"
 )
 
 // A Cleaner compacts the partitions of a server, one at a time.
@@ -120,7 +119,7 @@ func (c *Cleaner) preparePass(ctx context.Context, p *Log, cover coverage, lost 
 	}
 	// The pass drops trim entries and the batches of producers. Start and the checkpoint replace them.
 	bounds, _, roots, _ := p.viewWithAborts()
-	config, tail := p.Config(), p.Manifest().Tail
+	config, atBegin := p.Config(), p.Manifest()
 	pass = compact.Pass{
 		Before:         before,
 		Start:          bounds.Start,
@@ -129,7 +128,7 @@ func (c *Cleaner) preparePass(ctx context.Context, p *Log, cover coverage, lost 
 		RunSize:        int64(config.SegmentBytes),
 		Lost:           lost,
 		Step:           p.env.Dir.Space.CompactionStep,
-		Room:           func(size int64) error { return cmp.Or(checkSetToCompact(p), awaitRoom(ctx, p, tail, size)) },
+		Room:           func(size int64) error { return cmp.Or(checkSetToCompact(p), awaitRoom(ctx, p, atBegin, size)) },
 	}
 	if p.HighestTransactionNumber() > 0 {
 		children := p.Children
@@ -144,12 +143,14 @@ func (c *Cleaner) preparePass(ctx context.Context, p *Log, cover coverage, lost 
 	return pass, p.checkpoint()
 }
 
-// awaitRoom is Pass.Room for a pass that has begun at that LSN of the tail. The write-ahead log deletes the
-// segments of the earlier steps in the background, so their space may come a moment later.
-func awaitRoom(ctx context.Context, p *Log, tail wal.LSN, size int64) error {
+// awaitRoom is Pass.Room for a pass that has begun with that manifest. The space of the earlier steps may come a
+// moment later: the write-ahead log deletes its segments in the background, and a dump may have one open.
+func awaitRoom(ctx context.Context, p *Log, atBegin compact.Manifest, size int64) error {
+	m := p.Manifest()
+	isFirstStep := m.Tail == atBegin.Tail && slices.Equal(m.Runs, atBegin.Runs)
 	for deadline := time.Now().Add(removalPatience); ; time.Sleep(removalPatience / 100) {
 		err := p.env.Dir.Space.RoomToCompact(p.Name, size)
-		if err == nil || p.Manifest().Tail == tail || ctx.Err() != nil || time.Now().After(deadline) {
+		if err == nil || isFirstStep || ctx.Err() != nil || time.Now().After(deadline) {
 			return err
 		}
 	}
