@@ -8,8 +8,8 @@ replace (
 )
 
 require (
-	github.com/tidemark/tidemark v0.0.0-20270109145834-6ce2f19c1c17
-	github.com/tidemark/tidemark/adapter/compress v0.0.0-20270109145834-6ce2f19c1c17
+	github.com/tidemark/tidemark v0.0.0-20270109173842-b50aa6108711
+	github.com/tidemark/tidemark/adapter/compress v0.0.0-20270109173842-b50aa6108711
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/collector/component v1.72.0
 	go.opentelemetry.io/collector/component/componentstatus v0.166.0

@@ -6,7 +6,7 @@ replace github.com/tidemark/tidemark => ../..
 
 require (
 	github.com/prometheus/client_golang v1.24.1
-	github.com/tidemark/tidemark v0.0.0-20270109145834-6ce2f19c1c17
+	github.com/tidemark/tidemark v0.0.0-20270109173842-b50aa6108711
 	github.com/stretchr/testify v1.12.1
 )
 
