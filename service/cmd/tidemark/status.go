@@ -101,7 +101,8 @@ func (c *statusCommand) show(t *tool, server *client.Client, status *client.Stat
 	if len(status.Members) > 0 {
 		text += "\n\n" + memberTable(status)
 	}
-	if t.put(status, "%s", text); len(problems) > 0 {
+	t.put(status, "%s", text) // run reports an error of the output
+	if len(problems) > 0 {
 		return exit(exitError)
 	}
 	return nil
