@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/wal"
 )
 
 const termsPerIncarnation = 1_000_000_000
@@ -291,7 +292,14 @@ func (s *sim) readDiverged(server *simServer, id stream) map[string]bool {
 			continue
 		}
 		data, _ := disk.ReadFile(filepath.Join(simDir, name.Name()))
-		for line := range bytes.Lines(data) {
+		var codec *wal.Codec
+		if server.codec != nil {
+			codec = server.codec()
+		}
+		var lines bytes.Buffer
+		err := engine.DumpDiverged(&lines, bytes.NewReader(data), codec)
+		s.check(err == nil, "lost tail: %s on %v: %v", name.Name(), server, err)
+		for line := range bytes.Lines(lines.Bytes()) {
 			var r struct {
 				Offset json.Number
 				Value  string

@@ -283,6 +283,7 @@ func (h *history) moveTo(s *servertest.Server) {
 // restart leaves the transactions open.
 func (h *history) restart() {
 	h.note("the server restarts")
+	h.backups.restarted = time.Now()
 	h.kafka.hangUp()
 	isKill := h.seed%2 == 1
 	if isKill {

@@ -15,18 +15,21 @@ import (
 type backupModel struct {
 	dir  string
 	runs []backupRun // only those that have stored something
+
+	restarted time.Time // the last restart of the server
 }
 
 type backupRun struct {
 	began, ended time.Time
 	series       int
+	restarted    time.Time // the last restart before the run
 
 	catalog logModel // when the run began, and took the outcomes and the group
 	copied  logModel // when it ended. Each partition has only the offsets that the run has copied
 }
 
 func (h *history) backUp() {
-	run := backupRun{began: time.Now(), series: 1, catalog: h.model.clone()}
+	run := backupRun{began: time.Now(), series: 1, restarted: h.backups.restarted, catalog: h.model.clone()}
 	isFull := false
 	if n := len(h.backups.runs); n > 0 {
 		run.series = h.backups.runs[n-1].series

@@ -166,7 +166,8 @@ func (r *restoring) mayBeOvertaken(n int) bool {
 		return false
 	}
 	rewritten := r.next.copied.partitions[n].rewritten
-	if r.next.series != r.point.series { // a new copy may lack the last entry of the old one
+	mayCopyAgain := r.next.series != r.point.series || r.next.restarted.After(r.point.began)
+	if mayCopyAgain { // a new copy may lack the last entry of the old one
 		return !rewritten.IsZero()
 	}
 	return rewritten.After(r.point.began)
