@@ -118,6 +118,7 @@ func (r *rig) failNeededSync(m *member) {
 	leader, role := r.leader(), r.role(m)
 	third := r.pick(r.except(leader, m))
 	r.kill(third)
+	r.hold(2 * time.Second) // otherwise a checkpoint of the journal may get the error, and the append's own sync succeeds
 	m.process.doomed = true
 	undo := r.inject(oneEIO, m)
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)

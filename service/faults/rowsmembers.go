@@ -172,7 +172,10 @@ func (r *rig) fallBehind() {
 // manualDrills switches and promotes leaders under --elect manual. Only promote --force may lose records,
 // exactly from the offset that it prints. The old leader must save those in its *.diverged.
 func manualDrills(r *rig) {
-	r.flags = []string{"--elect", "manual"}
+	r.prepare(3)
+	for _, m := range r.members {
+		m.peerFlags = append(m.peerFlags, "--elect", "manual")
+	}
 	r.begin(3)
 	for range r.scaled(3) {
 		r.plannedSwitch()
