@@ -83,11 +83,6 @@ type Row struct {
 	Label  string
 	Action Action
 	Why    string
-
-	// Verdict is what the segment is found to be.
-	//
-	// Deprecated: Use Action.
-	Verdict Verdict
 }
 
 // rule is a row with its conditions.
@@ -131,12 +126,9 @@ func (r *rule) matches(f Facts) bool {
 
 // Decide returns the row of the table that matches f.
 func Decide(f Facts) Row {
-	if f.File == FileUnreadable {
-		return unreadableRow
-	}
 	for _, r := range table {
 		if r.matches(f) {
-			return Row{Label: r.Label, Action: r.Action, Why: r.Why, Verdict: verdicts[r.Action]}
+			return Row{Label: r.Label, Action: r.Action, Why: r.Why}
 		}
 	}
 	panic("recovery: no row for these facts") // TestEveryCombinationMatchesOneRow

@@ -36,6 +36,15 @@ func TestAFlippedBitHidesNoLostSegmentFromSettle(t *testing.T) {
 	require.NotEmpty(t, p.Report.Corruptions, "the report names the loss")
 }
 
+func TestFlippedListsNoBitThatTheRecoveryLeaves(t *testing.T) {
+	d := newDir(t)
+	a := d.root(1, 1, 2).sync().group(1).sync()
+	a.rot(a.start(1) + segment.GroupHeaderSize + segment.FrameHeaderSize)
+	p := d.plan(Strict)
+	require.Equal(t, LSN(2), p.Report.Last)
+	require.Empty(t, p.Report.Flipped)
+}
+
 // TestPointInTimeFlipsNoBitInALogThatItRefuses for damage that only a full examination finds.
 func TestPointInTimeFlipsNoBitInALogThatItRefuses(t *testing.T) {
 	d := newDir(t)

@@ -13,13 +13,6 @@ import (
 type Scan struct {
 	segmentFile
 
-	// As in segmentFile. They are fields of Scan itself so that a literal can name them.
-	ID     uint64
-	Path   string
-	Header segment.Header
-	First  segment.First
-	Size   int64 // of the file, in bytes
-
 	// Where the segment ends. endAt sets these.
 	End        int64
 	EndChain   uint64 // checksum of the last group header before End
@@ -29,16 +22,6 @@ type Scan struct {
 	MetaCodec  segment.Codec
 	endGroup   int64
 	frameChain uint64
-
-	// HasMeta says that a meta is in force at End.
-	//
-	// Deprecated: Compare Meta with nil.
-	HasMeta bool
-
-	// Flips lists the bits that the scan has flipped back. It is empty, since a scan flips none.
-	//
-	// Deprecated: Use [Report.Flipped].
-	Flips []segment.Flip
 
 	Index   *segment.Index // of the records before End
 	X       int64          // the first position that does not verify, or Size
@@ -104,7 +87,7 @@ type mark struct {
 
 // scanOf returns a scan of f that has not begun.
 func scanOf(f segmentFile) *Scan {
-	s := &Scan{segmentFile: f, ID: f.ID, Path: f.Path, Header: f.Header, First: f.First, Size: f.Size}
+	s := &Scan{segmentFile: f}
 	if f.head == nil {
 		return s
 	}
@@ -122,7 +105,7 @@ func (s *Scan) HasOwnHead() bool { return !s.hidden }
 // endAt ends the segment at e.
 func (s *Scan) endAt(e ending) {
 	s.End, s.EndChain, s.EndLSN, s.EndFrame = e.End, e.EndChain, e.EndLSN, e.EndFrame
-	s.Meta, s.HasMeta, s.endGroup, s.frameChain = e.Meta, e.Meta != nil, e.endGroup, e.frameChain
+	s.Meta, s.endGroup, s.frameChain = e.Meta, e.endGroup, e.frameChain
 	s.MetaCodec, s.Key = e.codec, e.key
 	s.metaUnknown = e.metaUnknown
 }

@@ -18,11 +18,6 @@ type Claims struct {
 	First   int64  // offset of the first byte that is not zero; 0 if there is none
 	Used    int64  // offset after the last byte that is not zero; off if there is none
 	Newer   string // a part of one of them that this version does not know, such as "group kind 5"
-
-	// Hole says that a whole sector of 512 bytes is zero before a byte that is not.
-	//
-	// Deprecated: Use First: zeros at X show an interrupted write.
-	Hole bool
 }
 
 // sector is the unit that a disk writes whole or not at all.
@@ -36,7 +31,7 @@ func (s *Scanner) Claims(f *File, off, size int64) (Claims, error) {
 	s.Start(f, HeaderSize)
 	s.own = slices.Grow(s.own[:0], int(max(0, min(scanChunk, size-off))))
 	buf := s.own[:max(0, min(scanChunk, size-off))]
-	rest, gap := h.restEnd(off, size), false
+	rest := h.restEnd(off, size)
 	for off < size {
 		n, err := f.ReadAt(buf[:min(int64(len(buf)), size-off)], off)
 		if err != nil && err != io.EOF {
@@ -49,7 +44,7 @@ func (s *Scanner) Claims(f *File, off, size int64) (Claims, error) {
 			next = end
 		}
 		c.findIn(buf[:n], h, off, next)
-		gap = c.findUsed(buf[:max(0, min(int64(n), rest-off))], off, gap)
+		c.findUsed(buf[:max(0, min(int64(n), rest-off))], off)
 		if last {
 			break
 		}
@@ -87,15 +82,11 @@ func (c *Claims) findIn(b []byte, h Header, off, end int64) {
 	}
 }
 
-// findUsed notes where the bytes b at off are not zero. gap says that a whole sector before them is
-// zero, and the result says the same for the bytes after them.
-func (c *Claims) findUsed(b []byte, off int64, gap bool) bool {
+// findUsed notes where the bytes b at off are not zero.
+func (c *Claims) findUsed(b []byte, off int64) {
 	for len(b) > 0 {
 		n := min(len(b), sector-int(off%sector))
-		if allZero(b[:n]) {
-			gap = gap || n == sector
-		} else {
-			c.Hole = gap
+		if !allZero(b[:n]) {
 			first, last := 0, n
 			for b[first] == 0 {
 				first++
@@ -107,7 +98,6 @@ func (c *Claims) findUsed(b []byte, off int64, gap bool) bool {
 		}
 		b, off = b[n:], off+int64(n)
 	}
-	return gap
 }
 
 // use notes that the bytes from first to end are not all zero.

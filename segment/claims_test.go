@@ -35,8 +35,7 @@ func TestClaimsAreFoundAtEveryMultipleOf8(t *testing.T) {
 		}
 		for _, off := range places {
 			put(b, off, 4200)
-			require.Equal(t, Claims{Durable: 4200, At: off, Headers: 1, Last: 40, First: off, Used: int64(len(bytes.TrimRight(b, "\x00"))),
-				Hole: off >= align(start, sector)+sector},
+			require.Equal(t, Claims{Durable: 4200, At: off, Headers: 1, Last: 40, First: off, Used: int64(len(bytes.TrimRight(b, "\x00")))},
 				claims(t, b, start), "start %d, header at %d", start, off)
 			clear(b[off : off+GroupHeaderSize])
 		}
@@ -70,10 +69,10 @@ func TestClaimsSayWhichBytesAreUsed(t *testing.T) {
 		want  Claims
 	}{
 		"nothing":                       {4096, nil, Claims{Zero: true, Used: 4096}},
-		"the last byte":                 {4096, []int64{6143}, Claims{First: 6143, Used: 6144, Hole: true}},
+		"the last byte":                 {4096, []int64{6143}, Claims{First: 6143, Used: 6144}},
 		"the first byte":                {4096, []int64{4096}, Claims{First: 4096, Used: 4097}},
 		"a byte in each sector":         {4096, []int64{4096, 4700, 5200, 6000}, Claims{First: 4096, Used: 6001}},
-		"a sector between":              {4096, []int64{4096, 5200}, Claims{First: 4096, Used: 5201, Hole: true}},
+		"a sector between":              {4096, []int64{4096, 5200}, Claims{First: 4096, Used: 5201}},
 		"511 zero bytes and a sector":   {4097, []int64{4608}, Claims{First: 4608, Used: 4609}},
 		"less than a sector in between": {4096, []int64{4097, 5119}, Claims{First: 4097, Used: 5120}},
 		"before the start":              {4608, []int64{4096}, Claims{Zero: true, Used: 4608}},
@@ -92,7 +91,7 @@ func TestUsedBytesInEveryChunk(t *testing.T) {
 		for first := int64(HeaderSize + scanChunk - 2*sector); first <= HeaderSize+scanChunk+2*sector; first += sector {
 			b := make([]byte, HeaderSize+scanChunk+4096)
 			b[first], b[first+sector] = 1, 1
-			require.Equal(t, Claims{First: first, Used: first + sector + 1, Hole: true}, claims(t, b, start))
+			require.Equal(t, Claims{First: first, Used: first + sector + 1}, claims(t, b, start))
 		}
 	}
 }

@@ -166,10 +166,10 @@ func TestClaimsOfAReusedFile(t *testing.T) {
 		{8192, 12288, 0, Claims{Zero: true, Used: 8192}},
 		{16384, size, 0, Claims{Zero: true, Used: 16384}},
 		{size - 8, size, 0, Claims{Zero: true, Used: size - 8}},
-		{4096, 8191, 0, Claims{First: 8191, Used: 8192, Hole: true}},
+		{4096, 8191, 0, Claims{First: 8191, Used: 8192}},
 		{4096, 4096, 0, Claims{First: 4096, Used: 8192}},
 		{4096, 8192, 12000, Claims{First: 12000, Used: 12064, Headers: 1, Durable: 4100, At: 12000, Last: 40}},
-		{4096, 8000, 12000, Claims{First: 8000, Used: 12064, Headers: 1, Durable: 4100, At: 12000, Last: 40, Hole: true}},
+		{4096, 8000, 12000, Claims{First: 8000, Used: 12064, Headers: 1, Durable: 4100, At: 12000, Last: 40}},
 		{4096, 8192, size - 64, Claims{First: size - 64, Used: size, Headers: 1, Durable: 4100, At: size - 64, Last: 40}},
 	} {
 		b := bytes.Repeat([]byte{0xee}, size)

@@ -22,12 +22,6 @@ const flipChunk = 256 << 10
 type Flip struct {
 	Off  int64 // of its byte
 	Mask byte  // has this bit alone
-
-	// Byte is the byte at Off with the bit flipped back. Only the function [FindFlip] sets it, for
-	// [Flipped].
-	//
-	// Deprecated: Read the byte at Off, and flip Mask in it.
-	Byte byte
 }
 
 // FindFlip looks for one flipped bit where the scan has ended at bytes that do not verify. If it
