@@ -33,17 +33,17 @@ readonly everything='*.go *go.mod *go.sum *go.work'
 
 part gate 'the gate itself, so that a release has passed both' 'bash .ci/run' ''
 part lint 'go vet for five platforms, and staticcheck for the tools and the other systems' lint_everything "$everything .ci/checks.sh"
-part log 'the log and walctl at scale ci, with Chromium and real write errors' log_at_ci "$log cmd bench" fuzz/oracle
+part log 'the log and walctl at scale ci, with Chromium and real write errors' log_at_ci "$log cmd bench"
 part crashes 'crashes, damage and kills at scale ci' crashes_at_ci "$root"
-part model 'the log against its model, and linearizable histories' 'go test -C fuzz/model . -scale ci -timeout 30m' fuzz/model "$log fuzz/oracle"
-part operator "each remedy that walctl prints, after each damage to each kind of log, and real bad sectors" obey_walctl 'bench/engines/operator bench/engines/internal/baddisk bench/engines/go.mod' "$log cmd adapter fuzz/refdecoder"
+part model 'the log against its model, and linearizable histories' 'go test -C fuzz/model . -scale ci -timeout 30m' fuzz/model "$log"
+part operator "each remedy that walctl prints, after each damage to each kind of log, and real bad sectors" obey_walctl 'bench/engines/operator bench/engines/internal/baddisk bench/engines/go.mod' "$log cmd adapter"
 part old-age '2,000 short runs of each kind of log, on ext4' 'old_age ext4' 'bench/engines/oldage bench/engines/go.mod' "$log adapter"
-part machines '2,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine 1000' 'cmd fuzz/combined fuzz/oracle' "$log"
-part queues '2,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue 1000' 'cmd fuzz/combined fuzz/oracle' "$log"
+part machines '2,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine 1000' cmd "$log"
+part queues '2,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue 1000' cmd "$log"
 part kernel 'real file systems: power cuts, the simulated disk beside them, odd situations, and a soak' on_real_systems 'fuzz/kill fuzz/world fuzz/soak fuzz/histories' "$log"
 part nobody 'go test ./... with Go 1.27, as the user nobody, on a tmpfs, with a space in its path' as_nobody "$root"
 part wine 'the log and walctl for Windows' 'bash .ci/wine ./wal/... ./segment ./index ./recovery ./internal/... ./cmd/... -timeout 30m' "$log cmd .ci/wine"
-part processors 'the format and recovery on arm64, 386 and s390x, which continue the logs of each other' on_other_processors 'index segment recovery fuzz :!fuzz/mutants' "$log cmd"
+part processors 'the format and recovery on arm64, 386 and s390x, which continue the logs of each other' on_other_processors 'index segment recovery internal/testkit/refdecoder fuzz :!fuzz/mutants' "$log cmd"
 part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter .ci/seaweedfs bench/engines/etcdraft' "$log cmd service"
 part collector "the OpenTelemetry collector's own tests on adapter/otel, and a real collector with 20 kills and with unreadable items" with_collector 'adapter/otel bench/engines/otel bench/engines/internal/baddisk bench/engines/go.mod' "$log adapter/compress"
 part service 'the server at scale ci, with Chromium, real write errors and the obedient operator' service_at_ci 'service docs/cluster' "$below_service cmd"
@@ -75,14 +75,14 @@ readonly long_test='-timeout 0 -v -scale long'
 for n in 1 2 3 4; do
 	long_part mutants-$n "a quarter of all mutants" "mutants -part $n/4" "$everything"
 done
-long_part faults 'each call of the log fails' "go test ./wal $long_test -run EveryFailingCall" "$log" fuzz/oracle
-long_part lost-syncs 'what Open returns after a failed sync' "go test ./wal $long_test -run WhatOpenHandsOut" "$log" fuzz/oracle
+long_part faults 'each call of the log fails' "go test ./wal $long_test -run EveryFailingCall" "$log"
+long_part lost-syncs 'what Open returns after a failed sync' "go test ./wal $long_test -run WhatOpenHandsOut" "$log"
 long_part nested '1 million crashes during recovery' "go test ./fuzz $long_test -run RecoveryMayCrash -nested 1000000" "$root"
 long_part kills '2,000 killed processes' "go test ./fuzz/kill $long_test -run KilledProcesses" "$root"
 long_part copies '10,000 histories each of backups and of archives' "go test ./wal/internal/backup ./wal/archive $long_test" "$log"
 long_part combinations '20,000 histories that combine the features of the library' long_combinations "cmd fuzz adapter/etcdraft $log"
-long_part all-machines '20,000 histories of state machines' 'combinations_of Machine 10000' 'cmd fuzz/combined fuzz/oracle' "$log"
-long_part all-queues '20,000 histories of queues' 'combinations_of Queue 10000' 'cmd fuzz/combined fuzz/oracle' "$log"
+long_part all-machines '20,000 histories of state machines' 'combinations_of Machine 10000' cmd "$log"
+long_part all-queues '20,000 histories of queues' 'combinations_of Queue 10000' cmd "$log"
 long_part etcdraft "10,000 seeds of etcdraft's simulation" "go test -C adapter/etcdraft . $long_test -run Simulation" adapter/etcdraft "$log"
 for n in 1 2 3 4 5 6 7 8; do
 	long_part crash-$n '1,250,000 images of crashes' "go test ./fuzz $long_test -run EveryCrashState -states 1250000 -part $n/8" "$root"
@@ -100,7 +100,7 @@ for target in OpenDir:13m Rescue:13m RecoverStructured:13m OpScript:13m StreamOp
 	long_part "fuzz-${target%:*}" "that target of ./fuzz, for ${target#*:}" "fuzz/run-targets.sh ${target#*:} Fuzz${target%:*}" "$root"
 done
 long_part codecs 'the crash tests with five codecs' with_codecs 'fuzz :!fuzz/mutants adapter/compress' "$log"
-long_part ppc64 'the format and recovery on a second big-endian processor' 'on_other_processors ppc64' 'index segment recovery fuzz :!fuzz/mutants' "$log cmd"
+long_part ppc64 'the format and recovery on a second big-endian processor' 'on_other_processors ppc64' 'index segment recovery internal/testkit/refdecoder fuzz :!fuzz/mutants' "$log cmd"
 long_part repeats 'each quick concurrent test of the core, 1,000 times with 1, 2 and 8 processors' 'env TMPDIR=/dev/shm bash .ci/repeat' "$root .ci/repeat"
 long_part all-old-age '2,000 short runs of each kind of log, on XFS and btrfs' 'old_age xfs btrfs' 'bench/engines/oldage bench/engines/go.mod' "$log adapter"
 long_part backlog 'the start of wal/queue and of adapter/otel after a kill, with 1 GiB and 10 GiB' large_backlogs 'bench/engines/otel bench/engines/go.mod' "$log adapter/otel"

@@ -3,9 +3,9 @@
 //
 // # Crash states
 //
-// A [Script] is a short sequence of operations on a log. It runs once, on a disk in memory that
-// knows which writes are not durable yet ([memfs.Crash]). After each call that changes a file, the
-// test notes a [Point]: the state of the disk, and what the log has promised. The power may fail
+// A Script is a short sequence of operations on a log. It runs once, on a disk in memory that
+// knows which writes are not durable yet (memfs.Crash). After each call that changes a file, the
+// test notes a Point: the state of the disk, and what the log has promised. The power may fail
 // there.
 //
 // One point stands for many images of the disk. Each sector written since the last sync may be old
@@ -13,9 +13,9 @@
 // size that it had since. The test opens a log on each image, or on a sample if there are too many.
 // A hash of all names, sizes and contents tells it which images it has seen before.
 //
-// The scripts are all sequences of up to five of eleven kinds of operation ([Kinds]), with several
-// [Settings]. The shortest run first, and the scale says how many run. Others are longer, use all
-// [Operations], and are drawn at random. With -scale long, -states and -nested set the number of
+// The scripts are all sequences of up to five of eleven kinds of operation (Kinds), with several
+// Settings. The shortest run first, and the scale says how many run. Others are longer, use all
+// Operations, and are drawn at random. With -scale long, -states and -nested set the number of
 // images, and -part 2/8 runs the second of eight parts of the scripts:
 //
 //	go test ./fuzz -run EveryCrashState -scale long -states 10000000 -timeout 0 -v
@@ -23,7 +23,7 @@
 //
 // # The oracle
 //
-// Package oracle performs the operations, and judges the results. [KindScripts] has scripts for each
+// Package oracle performs the operations, and judges the results. KindScripts has scripts for each
 // kind of operation that it knows.
 //
 // A view is the contents of a log: its first LSN, its records and its meta. A history has the
@@ -66,9 +66,3 @@
 //
 // The tests of a rescue and of a repair compare them with a reader that tries every place of every file.
 package fuzz
-
-import (
-	"github.com/tidemark/tidemark/internal/vfs/memfs"
-)
-
-var _ = (*memfs.Crash)(nil) // for the link in the text above

@@ -17,7 +17,7 @@ import (
 // all internal packages. They need only internal/owner, which keeps other writers out of their logs, and internal/detach.
 const (
 	adaptersImport     = "wal wal/archive wal/files wal/queue wal/streams recovery adapter/compress internal/owner internal/warnings internal/detach wal/tidwallkit internal/format/restoremark internal/vfs"
-	adapterTestsImport = adaptersImport + " fuzz/combined fuzz/oracle wal/waltest internal/testkit/badpage internal/testkit/hang internal/testkit/codectest internal/testkit/scale internal/testkit/child internal/testkit/need internal/testkit/sample internal/testkit/storetest"
+	adapterTestsImport = adaptersImport + " internal/testkit/combined internal/testkit/oracle wal/waltest internal/testkit/badpage internal/testkit/hang internal/testkit/codectest internal/testkit/scale internal/testkit/child internal/testkit/need internal/testkit/sample internal/testkit/storetest"
 )
 
 func TestAdaptersUseOnlyThePublicAPI(t *testing.T) {

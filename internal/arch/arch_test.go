@@ -13,7 +13,7 @@ import (
 const module = "github.com/tidemark/tidemark"
 
 // core lists the packages that every test file may import, and package fuzz.
-const core = "internal/owner internal/format/restoremark internal/detach internal/testkit/badpage internal/format/codec internal/testkit/codectest internal/testkit/view wal/machine wal/queue internal/format/queuefmt internal/format/machinefmt wal/journal wal/streams internal/format/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/testkit/child internal/testkit/scale internal/testkit/manual internal/testkit/need internal/testkit/rounds internal/testkit/sample internal/testkit/sampledisk internal/testkit/storetest internal/testkit/testheap internal/testkit/thindisk wal/archive fuzz/damage fuzz/oracle fuzz/refdecoder"
+const core = "internal/owner internal/format/restoremark internal/detach internal/testkit/badpage internal/format/codec internal/testkit/codectest internal/testkit/view wal/machine wal/queue internal/format/queuefmt internal/format/machinefmt wal/journal wal/streams internal/format/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/testkit/child internal/testkit/scale internal/testkit/manual internal/testkit/need internal/testkit/rounds internal/testkit/sample internal/testkit/sampledisk internal/testkit/storetest internal/testkit/testheap internal/testkit/thindisk wal/archive internal/testkit/damage internal/testkit/oracle internal/testkit/refdecoder"
 
 // A row is a package, with the packages that it may import.
 type row struct{ pkg, imports string }
@@ -86,12 +86,12 @@ var diagram = []row{
 	{"fuzz/histories", "fuzz/kill wal recovery"},
 	{"fuzz/world", "wal"},
 	{"fuzz", core},
-	{"fuzz/combined", core}, // for tests
-	{"fuzz/oracle", "wal recovery segment internal/testkit/view internal/vfs internal/vfs/memfs"},
+	{"internal/testkit/combined", core}, // for tests
+	{"internal/testkit/oracle", "wal recovery segment internal/testkit/view internal/vfs internal/vfs/memfs"},
 	{"fuzz/kill", "wal segment internal/vfs"},
-	{"fuzz/mutants", ""},                                                  // runs tests of this module, but uses none of its code
-	{"fuzz/damage", "fuzz/refdecoder internal/vfs/memfs internal/vfs"},    // for tests
-	{"fuzz/refdecoder", ""},                                               // must not share mistakes with package segment
+	{"fuzz/mutants", ""}, // runs tests of this module, but uses none of its code
+	{"internal/testkit/damage", "internal/testkit/refdecoder internal/vfs/memfs internal/vfs"}, // for tests
+	{"internal/testkit/refdecoder", ""},                                   // must not share mistakes with package segment
 	{"internal/testkit/badpage", "segment wal/waltest"},                   // for tests
 	{"internal/testkit/hang", "wal/waltest"},                              // for tests
 	{"internal/testkit/sampledisk", "wal/waltest internal/testkit/scale"}, // for tests
@@ -173,15 +173,15 @@ var diagram = []row{
 //
 // An entry is a package, a package with all packages below it (x/...), or a pattern of file names.
 var restricted = map[string]string{
-	"os":              "internal/vfs/... internal/format/codec/key.go internal/testkit/child internal/human internal/testkit/manual internal/testkit/need internal/testkit/sample internal/testkit/sampledisk internal/testkit/scale internal/testkit/thindisk wal/files wal/archive fuzz/combined fuzz/kill fuzz/mutants " + programs,
-	"sync":            "wal/... internal/detach internal/format/codec internal/testkit/codectest internal/spin internal/testkit/storetest internal/vfs/... fuzz/... " + programs,
-	"sync/atomic":     "wal/... internal/detach internal/format/codec internal/vfs/... fuzz/... index " + programs,
+	"os":              "internal/vfs/... internal/format/codec/key.go internal/testkit/child internal/human internal/testkit/manual internal/testkit/need internal/testkit/sample internal/testkit/sampledisk internal/testkit/scale internal/testkit/thindisk wal/files wal/archive internal/testkit/combined fuzz/kill fuzz/mutants " + programs,
+	"sync":            "wal/... internal/detach internal/format/codec internal/testkit/codectest internal/spin internal/testkit/storetest internal/testkit/combined internal/testkit/oracle internal/vfs/... fuzz/... " + programs,
+	"sync/atomic":     "wal/... internal/detach internal/format/codec internal/testkit/combined internal/vfs/... fuzz/... index " + programs,
 	"reflect":         "wal/machine/options.go fuzz/... " + programs,
 	"unsafe":          "fuzz/... internal/vfs/*_windows.go internal/vfs/aligned.go internal/vfs/links_linux.go " + programs,
 	"C":               "",
-	"encoding/binary": "examples/... bench/internal/minimal segment index internal/format/queuefmt internal/format/machinefmt internal/format/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/format/streamop internal/human segment/internal/unhash internal/vfs/... wal/internal/supply/supply.go internal/format/raftfile cmd/walctl/internal/stream fuzz/refdecoder",
+	"encoding/binary": "examples/... bench/internal/minimal segment index internal/format/queuefmt internal/format/machinefmt internal/format/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/format/streamop internal/human segment/internal/unhash internal/vfs/... wal/internal/supply/supply.go internal/format/raftfile cmd/walctl/internal/stream internal/testkit/refdecoder",
 
-	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/format/queuefmt segment/internal/unhash internal/testkit/view",
+	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/format/queuefmt segment/internal/unhash internal/testkit/view internal/testkit/damage internal/testkit/refdecoder",
 	"golang.org/x/sys":             "internal/vfs fuzz/kill/history_linux_test.go",
 	testify:                        "",
 }

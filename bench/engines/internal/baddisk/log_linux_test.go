@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/bench/engines/internal/baddisk"
-	"github.com/tidemark/tidemark/fuzz/refdecoder"
+	"github.com/tidemark/tidemark/internal/testkit/refdecoder"
 	"github.com/tidemark/tidemark/wal"
 )
 

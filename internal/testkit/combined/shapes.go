@@ -3,7 +3,7 @@ package combined
 import (
 	"errors"
 
-	"github.com/tidemark/tidemark/fuzz/oracle"
+	"github.com/tidemark/tidemark/internal/testkit/oracle"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/journal"
 	"github.com/tidemark/tidemark/wal/queue"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/tidemark/tidemark/fuzz/refdecoder"
+	"github.com/tidemark/tidemark/internal/testkit/refdecoder"
 )
 
 // Kind is a kind of damage.

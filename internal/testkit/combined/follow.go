@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/tidemark/tidemark/fuzz/oracle"
+	"github.com/tidemark/tidemark/internal/testkit/oracle"
 )
 
 // follow opens read-only machines during a race. They must catch up after each later step.

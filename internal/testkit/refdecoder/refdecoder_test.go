@@ -16,7 +16,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/tidemark/tidemark/fuzz/refdecoder"
+	"github.com/tidemark/tidemark/internal/testkit/refdecoder"
 )
 
 const (
@@ -29,7 +29,7 @@ var workedLog = [16]byte{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15}
 // worked parses the bytes of section 9 out of the text.
 func worked(t *testing.T) []byte {
 	t.Helper()
-	text, err := os.ReadFile("../../segment/doc.go")
+	text, err := os.ReadFile("../../../segment/doc.go")
 	if err != nil {
 		t.Fatal(err)
 	}

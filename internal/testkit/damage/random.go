@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/tidemark/tidemark/fuzz/refdecoder"
+	"github.com/tidemark/tidemark/internal/testkit/refdecoder"
 )
 
 // Random damages a random file at a random place, and returns what it did. older has the files as
