@@ -40,7 +40,7 @@ part operator "each remedy that walctl prints, after each damage to each kind of
 part old-age '2,000 short runs of each kind of log, on ext4' 'old_age ext4' 'bench/engines/oldage bench/engines/go.mod' "$log adapter"
 part machines '2,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine 1000' cmd "$log"
 part queues '2,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue 1000' cmd "$log"
-part kernel 'real file systems: power cuts, the simulated disk beside them, odd situations, and a soak' on_real_systems 'fuzz/kill fuzz/world fuzz/soak fuzz/histories' "$log"
+part kernel 'real file systems: power cuts, the simulated disk beside them, odd situations, and a soak' on_real_systems 'fuzz/kill fuzz/internal fuzz/world fuzz/soak fuzz/histories' "$log"
 part nobody 'go test ./... with Go 1.27, as the user nobody, on a tmpfs, with a space in its path' as_nobody "$root"
 part wine 'the log and walctl for Windows' 'bash .ci/wine ./wal/... ./segment ./index ./recovery ./internal/... ./cmd/... -timeout 30m' "$log cmd .ci/wine"
 part processors 'the format and recovery on arm64, 386 and s390x, which continue the logs of each other' on_other_processors 'index segment recovery internal/testkit/refdecoder fuzz :!fuzz/mutants' "$log cmd"
@@ -88,7 +88,7 @@ for n in 1 2 3 4 5 6 7 8; do
 	long_part crash-$n '1,250,000 images of crashes' "go test ./fuzz $long_test -run EveryCrashState -states 1250000 -part $n/8" "$root"
 done
 for name in ext4-ordered ext4-writeback ext4-journal ext4-no-journal xfs; do
-	long_part power-$name '500 power cuts' "power_cuts -cuts 500 -powerfs $name" fuzz/kill "$log"
+	long_part power-$name '500 power cuts' "power_cuts -cuts 500 -powerfs $name" 'fuzz/kill fuzz/internal' "$log"
 done
 for name in ext4 xfs btrfs; do
 	long_part guest-power-$name 'power cuts below the file system: 100 for a log, and 30 for a server' "guest_power_cuts $name" service/deploy/guest "$log service/engine"
@@ -106,7 +106,7 @@ long_part all-old-age '2,000 short runs of each kind of log, on XFS and btrfs' '
 long_part backlog 'the start of wal/queue and of adapter/otel after a kill, with 1 GiB and 10 GiB' large_backlogs 'bench/engines/otel bench/engines/go.mod' "$log adapter/otel"
 long_part engines "Pebble and goleveldb in waltest's crash test" 'go test -C bench/engines ./crashtest -scale ci -v -timeout 30m' 'bench/engines/crashtest bench/engines/go.mod' "$log"
 long_part tools 'the tests of the benchmarks and of the other unpublished modules' unpublished 'bench service/bench adapter/prometheus' "$below_service adapter service"
-long_part soak 'two hours of load, with kills and full disks' 'go run ./fuzz/soak -for 2h' 'fuzz/soak fuzz/kill' "$log"
+long_part soak 'two hours of load, with kills and full disks' 'go run ./fuzz/soak -for 2h' 'fuzz/soak fuzz/internal' "$log"
 for n in 0 1 2 3 4 5 6 7 8 9; do
 	long_part seeds-$((n + 1)) '10,000 seeds of the cluster' \
 		"go test -C service ./cluster -timeout 0 -v -run ^TestSimulation\$ -sim.first $((n * 10000 + 1)) -sim.seeds 10000" service/cluster "$below_service service"

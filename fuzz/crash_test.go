@@ -13,6 +13,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -280,3 +281,6 @@ func (e *enumeration) reaches(t *testing.T, rows ...string) {
 		require.Zero(t, e.checker.Row(row), "row %s was reached", row)
 	}
 }
+
+// pass lets time pass, on the clock of the bubble.
+func pass(d time.Duration) { time.Sleep(d) }

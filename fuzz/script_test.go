@@ -276,9 +276,6 @@ func (r *Run) call(c vfs.Call, do func(int) (int, error), inner vfs.Handler) (in
 	return do(int(c.Size))
 }
 
-// pass lets time pass, on the clock of the bubble.
-func pass(d time.Duration) { time.Sleep(d) }
-
 // lasts makes each call of the log take time. It must be around a Pool, and not within it: the
 // clock of the bubble stands still while a goroutine waits for a mutex of the Pool.
 func (r *Run) lasts(c vfs.Call, do func(int) (int, error)) (int, error) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/fuzz/kill"
+	"github.com/tidemark/tidemark/fuzz/internal/judge"
 	"github.com/tidemark/tidemark/internal/testkit/need"
 )
 
@@ -33,10 +33,10 @@ func TestWrongHistoryIsSeen(t *testing.T) {
 	require.NoError(t, err)
 	defer w.log.Close()
 	for range 3 {
-		require.NoError(t, w.do(kill.Op{Kind: kill.Batch, N: 1, At: w.log.LastLSN() + 1, After: 7}))
+		require.NoError(t, w.do(judge.Op{Kind: judge.Batch, N: 1, At: w.log.LastLSN() + 1, After: 7}))
 	}
 	require.ErrorContains(t, w.reader.chain(1, w.log.Records(1), 10), "record 2.0/1 follows operation 7")
-	_, err = w.log.Append(kill.Op{ID: 8, N: 1, At: 9}.Record(0))
+	_, err = w.log.Append(judge.Op{ID: 8, N: 1, At: 9}.Record(0))
 	require.NoError(t, err)
 	require.ErrorContains(t, w.reader.chain(4, w.log.Records(4), 10), "LSN 4: record 8.0/1 was written for LSN 9")
 }

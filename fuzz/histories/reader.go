@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark/tidemark/fuzz/kill"
+	"github.com/tidemark/tidemark/fuzz/internal/judge"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -35,7 +35,7 @@ func (r *reader) read(l *wal.Log) error {
 	case 0:
 		data, err := l.Read(from, nil)
 		if err == nil {
-			err = kill.CheckRecord(from, data)
+			err = judge.CheckRecord(from, data)
 			r.records.Add(1)
 		}
 		return soften(err)
@@ -51,7 +51,7 @@ func (r *reader) read(l *wal.Log) error {
 
 // soften returns nil for the errors that a reader of a healthy log may get.
 func soften(err error) error {
-	if kill.Overtaken(err) || errors.Is(err, context.DeadlineExceeded) {
+	if judge.Overtaken(err) || errors.Is(err, context.DeadlineExceeded) {
 		return nil
 	}
 	return err
@@ -59,7 +59,7 @@ func soften(err error) error {
 
 // chain verifies that the records begin at from, and belong to one history. It stops after most records.
 func (r *reader) chain(from wal.LSN, records iter.Seq2[wal.Record, error], most int) error {
-	sequence := kill.Sequence{Next: from}
+	sequence := judge.Sequence{Next: from}
 	for record, err := range records {
 		if err != nil {
 			return soften(err)

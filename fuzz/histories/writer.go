@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark/tidemark/fuzz/kill"
+	"github.com/tidemark/tidemark/fuzz/internal/judge"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -20,7 +20,7 @@ type writer struct {
 
 	// These change only between phases.
 	dir             *directory
-	backup          *kill.State // nil: there is none yet
+	backup          *judge.State // nil: there is none yet
 	log             *wal.Log
 	pause           time.Duration // after each operation
 	opens, restores int
@@ -28,9 +28,9 @@ type writer struct {
 	// During a phase, mu guards the rest. It orders the operations, so each append knows its LSN.
 	mu    sync.Mutex
 	rng   *rand.Rand
-	ids   kill.IDs
-	model *kill.Model
-	calls map[kill.Kind]int
+	ids   judge.IDs
+	model *judge.Model
+	calls map[judge.Kind]int
 }
 
 // newWriter makes a log at path, and opens it.
@@ -39,17 +39,17 @@ func newWriter(path string, seed uint64) (*writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &writer{dir: dir, rng: rand.New(rand.NewPCG(seed, 1)), model: kill.NewModel(1), calls: map[kill.Kind]int{}}
+	w := &writer{dir: dir, rng: rand.New(rand.NewPCG(seed, 1)), model: judge.NewModel(1), calls: map[judge.Kind]int{}}
 	w.reader = reader{rng: rand.New(rand.NewPCG(seed, 3)), done: w.stopped}
 	return w, w.open()
 }
 
 // did returns a summary of the finished work.
 func (w *writer) did() string {
-	appends := w.calls[kill.AsyncBatch] + w.calls[kill.Overwrite]
-	truncations := w.calls[kill.Front] + w.calls[kill.Overwrite]
+	appends := w.calls[judge.AsyncBatch] + w.calls[judge.Overwrite]
+	truncations := w.calls[judge.Front] + w.calls[judge.Overwrite]
 	return fmt.Sprintf("%d appends, %d truncations, %d resets, %d opens, %d restores; the same process read %d records",
-		appends, truncations, w.calls[kill.Reset], w.opens, w.restores, w.reader.records.Load())
+		appends, truncations, w.calls[judge.Reset], w.opens, w.restores, w.reader.records.Load())
 }
 
 func (w *writer) stopped() bool { return w.isOver.Load() }
@@ -91,7 +91,7 @@ func (w *writer) open() error {
 // so that the first read of a segment can meet a truncation.
 func (w *writer) checkOpened() error {
 	if w.opens%2 == 0 {
-		return w.model.Check(w.log, kill.ProcessEnded)
+		return w.model.Check(w.log, judge.ProcessEnded)
 	}
 	want, err := w.model.Expected()
 	if err != nil {
@@ -113,7 +113,7 @@ func (w *writer) work(d time.Duration) error {
 			w.stop(err)
 		}
 	}
-	w.stop(w.do(kill.Op{Kind: kill.Close}))
+	w.stop(w.do(judge.Op{Kind: judge.Close}))
 	if err := w.broken.Load(); err != nil {
 		return *err
 	}
@@ -139,7 +139,7 @@ func (w *writer) phase(d time.Duration) {
 }
 
 func (w *writer) reopen() error {
-	if err := w.do(kill.Op{Kind: kill.Close}); err != nil {
+	if err := w.do(judge.Op{Kind: judge.Close}); err != nil {
 		return err
 	}
 	if err := w.backUpOrRestore(); err != nil {
@@ -199,13 +199,13 @@ func (w *writer) step() (p wal.Pending, err error) {
 		if state.Len() < 100 {
 			return p, nil
 		}
-		return p, w.do(kill.Op{Kind: kill.Front, Arg: state.First() + wal.LSN(w.rng.IntN(state.Len()-50))})
+		return p, w.do(judge.Op{Kind: judge.Front, Arg: state.First() + wal.LSN(w.rng.IntN(state.Len()-50))})
 	case choice < 22:
-		return p, w.do(kill.Op{Kind: kill.Reset, Arg: state.Last() + 1 + wal.LSN(w.rng.IntN(1000))})
+		return p, w.do(judge.Op{Kind: judge.Reset, Arg: state.Last() + 1 + wal.LSN(w.rng.IntN(1000))})
 	}
-	op := kill.Op{Kind: kill.AsyncBatch, N: 1 + w.rng.IntN(5), At: state.Last() + 1}
+	op := judge.Op{Kind: judge.AsyncBatch, N: 1 + w.rng.IntN(5), At: state.Last() + 1}
 	if choice < 60 && state.Len() > 0 {
-		op.Kind = kill.Overwrite
+		op.Kind = judge.Overwrite
 		op.Arg = state.Last() - wal.LSN(w.rng.IntN(min(20, state.Len())))
 		op.At = op.Arg + 1
 	}
@@ -215,26 +215,26 @@ func (w *writer) step() (p wal.Pending, err error) {
 
 // start starts an append. No append may fail here, and the judge looks at the log only after a Close.
 // So the judge may take the append for durable at once.
-func (w *writer) start(op kill.Op) (wal.Pending, error) {
+func (w *writer) start(op judge.Op) (wal.Pending, error) {
 	op = w.called(op)
 	p, err := op.Start(w.log)
 	return p, w.returned(op, p.First, err)
 }
 
-func (w *writer) do(op kill.Op) error {
+func (w *writer) do(op judge.Op) error {
 	op = w.called(op)
 	first, err := op.Do(w.log)
 	return w.returned(op, first, err)
 }
 
-func (w *writer) called(op kill.Op) kill.Op {
+func (w *writer) called(op judge.Op) judge.Op {
 	op.ID = w.ids.Next(op.Kind)
 	w.model.Called(op)
 	w.calls[op.Kind]++
 	return op
 }
 
-func (w *writer) returned(op kill.Op, first wal.LSN, err error) error {
+func (w *writer) returned(op judge.Op, first wal.LSN, err error) error {
 	if err != nil {
 		return fmt.Errorf("%v: %w", op, err)
 	}

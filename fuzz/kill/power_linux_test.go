@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/fuzz/internal/judge"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -90,7 +91,7 @@ func (p *power) cutOff(j job) error {
 	}
 	p.disk.on()
 	if err == nil {
-		err = v.found(p.dir, wal.Options{SegmentSize: j.SegmentSize}, PowerCut, p.ids())
+		err = v.found(p.dir, wal.Options{SegmentSize: j.SegmentSize}, judge.PowerCut, p.ids())
 	}
 	if err != nil {
 		err = fmt.Errorf("power cut with %d at %s %d: %w", how, what, n, err)

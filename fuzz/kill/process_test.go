@@ -18,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/fuzz/internal/judge"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -86,7 +87,7 @@ type process struct {
 
 	mu      sync.Mutex
 	news    sync.Cond // on mu: a line was read
-	model   *Model
+	model   *judge.Model
 	counts  map[string]int // lines by the letter they begin with, and calls by "i" and their kind
 	tid     int
 	out     *counted
@@ -108,7 +109,7 @@ func (c *counted) Read(b []byte) (int, error) {
 }
 
 // start starts a process that does j.
-func start(t *testing.T, m *Model, j job) *process {
+func start(t *testing.T, m *judge.Model, j job) *process {
 	t.Helper()
 	text, err := json.Marshal(j)
 	require.NoError(t, err)
@@ -212,7 +213,7 @@ func (p *process) kill() error {
 
 // found opens the log, says what it is, and appends to it if it is not opened
 // read-only.
-func (p *process) found(dir string, opts wal.Options, ending Ending, next ID) error {
+func (p *process) found(dir string, opts wal.Options, ending judge.Ending, next judge.ID) error {
 	l, err := wal.Open(dir, &opts)
 	if err != nil {
 		return fmt.Errorf("open: %w", err)
@@ -224,7 +225,7 @@ func (p *process) found(dir string, opts wal.Options, ending Ending, next ID) er
 	if opts.ReadOnly {
 		return nil
 	}
-	op := Op{ID: next, Kind: Append, N: 1}
+	op := judge.Op{ID: next, Kind: judge.Append, N: 1}
 	p.model.Called(op)
 	first, err := op.Do(l)
 	if err == nil {

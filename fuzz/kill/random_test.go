@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/fuzz/internal/judge"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -31,14 +32,14 @@ type kills struct {
 	dir   string
 	seed  uint64
 	rnd   *rand.Rand
-	model *Model
-	next  ID // of operations of the next process
+	model *judge.Model
+	next  judge.ID // of operations of the next process
 
 	opened, idle int // processes that had opened the log, and that had not
 }
 
 func newKills(t *testing.T, dir string, seed uint64) *kills {
-	return &kills{t: t, dir: dir, seed: seed, rnd: rand.New(rand.NewPCG(seed, 0)), model: NewModel(1)}
+	return &kills{t: t, dir: dir, seed: seed, rnd: rand.New(rand.NewPCG(seed, 0)), model: judge.NewModel(1)}
 }
 
 // random returns a job that lasts until the process is killed.
@@ -51,7 +52,7 @@ func (k *kills) random() job {
 }
 
 // ids returns the first of IDs that nobody has.
-func (k *kills) ids() ID {
+func (k *kills) ids() judge.ID {
 	k.next += 1 << 32
 	return k.next
 }
@@ -83,13 +84,13 @@ func (k *kills) round(j job) error {
 		return err
 	}
 	if k.rnd.IntN(2) == 0 {
-		err = p.found(k.dir, wal.Options{ReadOnly: true}, ProcessEnded, 0)
+		err = p.found(k.dir, wal.Options{ReadOnly: true}, judge.ProcessEnded, 0)
 		if errors.Is(err, fs.ErrNotExist) && k.model.Acknowledged() == 0 { // killed before it made the log
 			return nil
 		}
 		return err
 	}
-	return p.found(k.dir, wal.Options{SegmentSize: j.SegmentSize}, ProcessEnded, k.ids())
+	return p.found(k.dir, wal.Options{SegmentSize: j.SegmentSize}, judge.ProcessEnded, k.ids())
 }
 
 // require ends the test if err is one, and keeps the directory.

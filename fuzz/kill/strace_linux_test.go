@@ -20,6 +20,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/fuzz/internal/judge"
 	"github.com/tidemark/tidemark/internal/testkit/need"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/segment"
@@ -63,8 +64,8 @@ type traced struct {
 	t     *testing.T
 	dir   string // beside others
 	work  Work
-	image string // the directory of the log as it is at the start; "": there is none
-	state State  // and what it holds
+	image string      // the directory of the log as it is at the start; "": there is none
+	state judge.State // and what it holds
 
 	runs, records, hits int
 }
@@ -90,24 +91,26 @@ func needStrace(t *testing.T) {
 func (s *traced) tear() {
 	work := s.work
 	s.work.Ops = "aabmaa"
-	p, killed := s.process("fdatasync", "signal=SIGKILL", 100, NewModel(1))
+	p, killed := s.process("fdatasync", "signal=SIGKILL", 100, judge.NewModel(1))
 	require.False(s.t, killed)
 	n := p.counts["i"]
 	syncs := 0
 	for at := 1; ; at++ { // the last sync before Close
 		require.NoError(s.t, os.RemoveAll(s.work.Dir))
-		if p, killed = s.process("fdatasync", "signal=SIGKILL", at, NewModel(1)); !killed || p.counts["ic"] > 0 {
+		if p, killed = s.process("fdatasync", "signal=SIGKILL", at, judge.NewModel(1)); !killed || p.counts["ic"] > 0 {
 			break
 		}
 		syncs = at
 	}
 	require.NoError(s.t, os.RemoveAll(s.work.Dir))
-	p, killed = s.process("fdatasync", "signal=SIGKILL", syncs, NewModel(1))
-	require.True(s.t, killed && p.counts["i"] == n-1 && len(p.model.ops) > 0, "the last append is not under way")
-	last := p.model.ops[len(p.model.ops)-1]
+	p, killed = s.process("fdatasync", "signal=SIGKILL", syncs, judge.NewModel(1))
+	last, ok := p.model.LastCalled()
+	require.True(s.t, killed && p.counts["i"] == n-1 && ok, "the last append is not under way")
 	s.damage(last.Record(0))
-	require.NoError(s.t, p.found(s.work.Dir, wal.Options{ReadOnly: true}, PowerCut, 0), "what was torn was durable")
-	s.state = p.model.base
+	require.NoError(s.t, p.found(s.work.Dir, wal.Options{ReadOnly: true}, judge.PowerCut, 0), "what was torn was durable")
+	state, err := p.model.Expected()
+	require.NoError(s.t, err)
+	s.state = state
 	s.image = filepath.Join(s.dir, "image")
 	require.NoError(s.t, os.CopyFS(s.image, os.DirFS(s.work.Dir)))
 	s.work = work
@@ -133,7 +136,7 @@ var attached = regexp.MustCompile(`Process \d+ attached`)
 
 // process runs the script under strace, which tampers with the nth of those calls, and
 // reports whether the process was killed.
-func (s *traced) process(call, tamper string, n int, m *Model) (p *process, killed bool) {
+func (s *traced) process(call, tamper string, n int, m *judge.Model) (p *process, killed bool) {
 	s.t.Helper()
 	p = start(s.t, m, job{Work: s.work, OneThread: true})
 	require.True(s.t, p.until("t", 1), "the process ended: %v", &p.stderr)
@@ -163,7 +166,7 @@ func (s *traced) process(call, tamper string, n int, m *Model) (p *process, kill
 func (s *traced) once(call, tamper string, n int) bool {
 	s.t.Helper()
 	require.NoError(s.t, os.RemoveAll(s.work.Dir))
-	m := NewModel(1)
+	m := judge.NewModel(1)
 	if s.image != "" {
 		require.NoError(s.t, os.CopyFS(s.work.Dir, os.DirFS(s.image)))
 		m.Begin(s.state)
@@ -175,11 +178,11 @@ func (s *traced) once(call, tamper string, n int) bool {
 		s.hits++
 	}
 	s.records += m.Acknowledged()
-	err := p.found(s.work.Dir, wal.Options{ReadOnly: true}, ProcessEnded, 0)
+	err := p.found(s.work.Dir, wal.Options{ReadOnly: true}, judge.ProcessEnded, 0)
 	if !errors.Is(err, fs.ErrNotExist) || m.Acknowledged() > 0 {
 		require.NoError(s.t, err, "read-only, %s %s %d", call, tamper, n)
 	}
-	err = p.found(s.work.Dir, wal.Options{SegmentSize: s.work.SegmentSize}, ProcessEnded, 1<<60)
+	err = p.found(s.work.Dir, wal.Options{SegmentSize: s.work.SegmentSize}, judge.ProcessEnded, 1<<60)
 	require.NoError(s.t, err, "%s %s %d", call, tamper, n)
 	return hit
 }
@@ -192,7 +195,7 @@ func (s *traced) count(calls []string) map[string]int {
 	}
 	trace := filepath.Join(s.dir, "trace")
 	require.NoError(s.t, os.RemoveAll(s.work.Dir))
-	m := NewModel(1)
+	m := judge.NewModel(1)
 	if s.image != "" {
 		require.NoError(s.t, os.CopyFS(s.work.Dir, os.DirFS(s.image)))
 		m.Begin(s.state)

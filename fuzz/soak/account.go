@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tidemark/tidemark/fuzz/kill"
+	"github.com/tidemark/tidemark/fuzz/internal/judge"
 	"github.com/tidemark/tidemark/wal"
 )
 
-// A child adds these lines to its [kill.Report].
+// A child adds these lines to its [judge.Report].
 const (
 	reopenedLine = "reopened" // the log was closed and opened again
 	fullLine     = "full"     // the disk was full for a time
@@ -20,7 +20,7 @@ const (
 // account holds all that the children have reported about one log.
 type account struct {
 	name  string // "killed" or "lasting"
-	model *kill.Model
+	model *judge.Model
 
 	round  int  // the number of the current child
 	closed bool // that child has closed the log
@@ -31,7 +31,7 @@ type account struct {
 	samples  []sample
 }
 
-func newAccount(name string) *account { return &account{name: name, model: kill.NewModel(1)} }
+func newAccount(name string) *account { return &account{name: name, model: judge.NewModel(1)} }
 
 // note reads one line of a report.
 func (a *account) note(line string) error {
@@ -61,6 +61,6 @@ func (a *account) check(dir string) error {
 	if err != nil {
 		return err
 	}
-	err = a.model.Check(l, kill.ProcessEnded)
+	err = a.model.Check(l, judge.ProcessEnded)
 	return errors.Join(err, l.Close())
 }

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark/tidemark/fuzz/kill"
+	"github.com/tidemark/tidemark/fuzz/internal/judge"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -29,7 +29,7 @@ type user struct {
 	settings
 	dir    string
 	disk   *scarce
-	report *kill.Report
+	report *judge.Report
 	ctx    context.Context
 	fail   context.CancelCauseFunc // ends the process; the error says which promise was broken
 
@@ -46,7 +46,7 @@ type user struct {
 func child(s settings, stdin io.Reader, stdout io.Writer) error {
 	ctx, fail := context.WithCancelCause(context.Background())
 	u := &user{settings: s, dir: s.logDir(s.child), disk: &scarce{}, ctx: ctx, fail: fail}
-	u.report = kill.NewReport(stdout, wal.SyncPolicy(s.policy), kill.ID(s.round)<<32)
+	u.report = judge.NewReport(stdout, wal.SyncPolicy(s.policy), judge.ID(s.round)<<32)
 	if err := u.open(); err != nil {
 		return fmt.Errorf("violation: open: %w", err)
 	}

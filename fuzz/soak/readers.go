@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/tidemark/tidemark/fuzz/kill"
+	"github.com/tidemark/tidemark/fuzz/internal/judge"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -22,9 +22,9 @@ func followOnce(ctx context.Context, l *wal.Log) error {
 	ctx, cancel := context.WithTimeout(ctx, rand.N(5*time.Second))
 	defer cancel()
 	first, last := l.Bounds()
-	sequence := kill.Sequence{Next: last + 1 - min(last+1-first, wal.LSN(rand.IntN(1000)))}
+	sequence := judge.Sequence{Next: last + 1 - min(last+1-first, wal.LSN(rand.IntN(1000)))}
 	for r, err := range l.Follow(ctx, sequence.Next) {
-		if ctx.Err() != nil || kill.Overtaken(err) {
+		if ctx.Err() != nil || judge.Overtaken(err) {
 			break
 		}
 		if err == nil {
@@ -47,9 +47,9 @@ func (u *user) readPoints() {
 		data, err := l.Read(lsn, buf[:0])
 		if err == nil {
 			buf = data
-			err = kill.CheckRecord(lsn, data)
+			err = judge.CheckRecord(lsn, data)
 		}
-		if err != nil && !kill.Overtaken(err) {
+		if err != nil && !judge.Overtaken(err) {
 			u.fail(fmt.Errorf("read %d: %w", lsn, err))
 		}
 	}

@@ -99,8 +99,8 @@ func slope(values []float64) float64 {
 	return all[len(all)/2]
 }
 
-// judge returns a line with the growth of each resource, and an error if one grew too much.
-func judge(samples []sample) (string, error) {
+// judgeSlopes returns a line with the growth of each resource, and an error if one grew too much.
+func judgeSlopes(samples []sample) (string, error) {
 	if len(samples) < minSamples {
 		return fmt.Sprintf("slopes not judged: %d samples, want %d, which takes %v", len(samples), minSamples, sampleEvery*minSamples), nil
 	}

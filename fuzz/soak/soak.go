@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidemark/tidemark/fuzz/kill"
+	"github.com/tidemark/tidemark/fuzz/internal/judge"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -57,7 +57,7 @@ func soak(ctx context.Context, s settings, stdout, stderr io.Writer) error {
 	if err := errors.Join(killErr, lastErr); err != nil {
 		return err
 	}
-	slopes, err := judge(p.lasting.samples)
+	slopes, err := judgeSlopes(p.lasting.samples)
 	p.say("%s\n%s\n", p.status(began), slopes)
 	return err
 }
@@ -219,7 +219,7 @@ func (p *parent) take(r io.Reader, a *account, reported chan<- struct{}) error {
 		if err != nil {
 			return fmt.Errorf("violation: %w", err)
 		}
-		if !kill.IsOutcome(line) { // the other lines go on while the log hangs
+		if !judge.IsOutcome(line) { // the other lines go on while the log hangs
 			continue
 		}
 		select {

@@ -85,16 +85,16 @@ func steady(n int, grows float64) (list []sample) {
 }
 
 func TestSlopesAreJudged(t *testing.T) {
-	line, err := judge(steady(minSamples-1, 1<<20))
+	line, err := judgeSlopes(steady(minSamples-1, 1<<20))
 	require.NoError(t, err)
 	require.Contains(t, line, "slopes not judged: 119 samples, want 120, which takes 10m0s")
 
-	line, err = judge(steady(minSamples, 0))
+	line, err = judgeSlopes(steady(minSamples, 0))
 	require.NoError(t, err)
 	require.Regexp(t, `slopes over 0.13 h: heap .*RSS \+0MiB/h`, line)
 
-	_, err = judge(steady(minSamples, 100_000)) // 70 MB an hour
+	_, err = judgeSlopes(steady(minSamples, 100_000)) // 70 MB an hour
 	require.ErrorContains(t, err, "heap grew by")
-	_, err = judge(steady(int(24*time.Hour/sampleEvery), 300)) // 200 kB an hour
+	_, err = judgeSlopes(steady(int(24*time.Hour/sampleEvery), 300)) // 200 kB an hour
 	require.ErrorContains(t, err, "heap grew by")
 }

@@ -8,7 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/tidemark/tidemark/fuzz/kill"
+	"github.com/tidemark/tidemark/fuzz/internal/judge"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -46,7 +46,7 @@ func (u *user) appendOnce(writer int) int {
 	op := u.called(appendOf(writer, l.LastLSN()+1))
 	first, err := op.Do(l)
 	u.returned(op, first, err)
-	if err == nil && op.Kind == kill.MetaBatch && !bytes.Equal(l.Meta(), op.Meta()) {
+	if err == nil && op.Kind == judge.MetaBatch && !bytes.Equal(l.Meta(), op.Meta()) {
 		u.fail(fmt.Errorf("the meta is %q, want %q", l.Meta(), op.Meta()))
 	}
 	return op.N
@@ -54,16 +54,16 @@ func (u *user) appendOnce(writer int) int {
 
 // appendOf chooses a writer's append. Some ask for the LSN next, which another writer may take first.
 // Only one writer sets the meta, so it knows which meta the log must have.
-func appendOf(writer int, next wal.LSN) kill.Op {
+func appendOf(writer int, next wal.LSN) judge.Op {
 	switch {
 	case writer == 1:
-		return kill.Op{Kind: kill.Async, N: 1, At: next}
+		return judge.Op{Kind: judge.Async, N: 1, At: next}
 	case writer%4 != 3:
-		return kill.Op{Kind: kill.Append, N: 1}
+		return judge.Op{Kind: judge.Append, N: 1}
 	}
-	op := kill.Op{Kind: kill.Batch, N: 1 + rand.IntN(8)}
+	op := judge.Op{Kind: judge.Batch, N: 1 + rand.IntN(8)}
 	if writer == 3 {
-		op.Kind = kill.MetaBatch
+		op.Kind = judge.MetaBatch
 	} else if rand.IntN(4) == 0 {
 		op.At = next
 	}
@@ -73,7 +73,7 @@ func appendOf(writer int, next wal.LSN) kill.Op {
 // asyncAppend is an asynchronous append that the log has accepted.
 type asyncAppend struct {
 	wal.Pending
-	op      kill.Op
+	op      judge.Op
 	outcome error // of the first Wait
 }
 
@@ -86,7 +86,7 @@ func (u *user) appendWindow(n int) (appends []asyncAppend) {
 	u.pending.Add(1)
 	defer u.pending.Done()
 	for range n {
-		op := u.called(kill.Op{Kind: kill.Async, N: 1})
+		op := u.called(judge.Op{Kind: judge.Async, N: 1})
 		p, err := op.Start(u.log.Load())
 		if err != nil {
 			u.returned(op, 0, err)
@@ -137,10 +137,10 @@ func (u *user) truncateFront() {
 	}
 	first, last := u.log.Load().Bounds()
 	if rand.IntN(20) == 0 {
-		u.do(kill.Op{Kind: kill.Rotate})
+		u.do(judge.Op{Kind: judge.Rotate})
 	}
 	if last > first+retained {
-		u.do(kill.Op{Kind: kill.Front, Arg: last - retained})
+		u.do(judge.Op{Kind: judge.Front, Arg: last - retained})
 	}
 }
 
@@ -149,14 +149,14 @@ func (u *user) truncateBack() {
 	defer u.gate.Unlock()
 	first, last := u.log.Load().Bounds()
 	dropped := min(last+1-first, wal.LSN(rand.IntN(20)))
-	u.doBarrier(kill.Op{Kind: kill.Back, Arg: last - dropped})
+	u.doBarrier(judge.Op{Kind: judge.Back, Arg: last - dropped})
 }
 
 // reopen closes the log and opens it again, every 1 to 11 seconds.
 func (u *user) reopen() {
 	for u.wait(time.Second + rand.N(10*time.Second)) {
 		u.gate.Lock()
-		u.doBarrier(kill.Op{Kind: kill.Close})
+		u.doBarrier(judge.Op{Kind: judge.Close})
 		if err := u.open(); err != nil {
 			u.fail(fmt.Errorf("close and open: %w", err))
 		}
@@ -166,28 +166,28 @@ func (u *user) reopen() {
 }
 
 // do does an operation, and reports it. The caller holds the gate for reading.
-func (u *user) do(op kill.Op) {
+func (u *user) do(op judge.Op) {
 	op = u.called(op)
 	first, err := op.Do(u.log.Load())
 	u.returned(op, first, err)
 }
 
 // doBarrier is do for a caller that holds the gate for writing.
-func (u *user) doBarrier(op kill.Op) {
+func (u *user) doBarrier(op judge.Op) {
 	op = u.called(op)
 	first, err := op.Do(u.log.Load())
 	u.pending.Wait() // the judge needs their outcomes first
 	u.returned(op, first, err)
 }
 
-func (u *user) called(op kill.Op) kill.Op {
+func (u *user) called(op judge.Op) judge.Op {
 	op, err := u.report.Called(op)
 	u.must(err)
 	return op
 }
 
 // returned reports an outcome. It ends the process if the log may not return that error.
-func (u *user) returned(op kill.Op, first wal.LSN, err error) {
+func (u *user) returned(op judge.Op, first wal.LSN, err error) {
 	switch {
 	case err == nil:
 		u.must(u.report.Succeeded(op, first))
@@ -198,8 +198,8 @@ func (u *user) returned(op kill.Op, first wal.LSN, err error) {
 	}
 }
 
-func mayRefuse(op kill.Op, err error) bool {
-	if op.Kind == kill.Front { // It must work on a full disk, but the appends before it may have failed.
+func mayRefuse(op judge.Op, err error) bool {
+	if op.Kind == judge.Front { // It must work on a full disk, but the appends before it may have failed.
 		return errors.Is(err, wal.ErrNotFound)
 	}
 	return errors.Is(err, wal.ErrNoSpace) || op.At != 0 && errors.Is(err, wal.ErrConflict)

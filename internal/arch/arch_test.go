@@ -12,7 +12,7 @@ import (
 // module is the path of this module.
 const module = "github.com/tidemark/tidemark"
 
-// core lists the packages that every test file may import, and package fuzz.
+// core lists the packages that every test file may import.
 const core = "internal/owner internal/format/restoremark internal/detach internal/testkit/badpage internal/format/codec internal/testkit/codectest internal/testkit/view wal/machine wal/queue internal/format/queuefmt internal/format/machinefmt wal/journal wal/streams internal/format/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/testkit/child internal/testkit/scale internal/testkit/manual internal/testkit/need internal/testkit/rounds internal/testkit/sample internal/testkit/sampledisk internal/testkit/storetest internal/testkit/testheap internal/testkit/thindisk wal/archive internal/testkit/damage internal/testkit/oracle internal/testkit/refdecoder"
 
 // A row is a package, with the packages that it may import.
@@ -82,13 +82,14 @@ var diagram = []row{
 	{"bench/ceiling", "bench/internal/minimal wal internal/testkit/rounds"},
 	{"bench/load", "bench/internal/minimal wal wal/archive wal/streams internal/testkit/rounds"},
 	{"bench/internal/minimal", "segment internal/vfs"},
-	{"fuzz/soak", "fuzz/kill wal segment internal/vfs"},
-	{"fuzz/histories", "fuzz/kill wal recovery"},
+	{"fuzz/soak", "fuzz/internal/judge wal segment internal/vfs"},
+	{"fuzz/histories", "fuzz/internal/judge wal recovery"},
 	{"fuzz/world", "wal"},
-	{"fuzz", core},
+	{"fuzz", ""},
 	{"internal/testkit/combined", core}, // for tests
 	{"internal/testkit/oracle", "wal recovery segment internal/testkit/view internal/vfs internal/vfs/memfs"},
-	{"fuzz/kill", "wal segment internal/vfs"},
+	{"fuzz/kill", "fuzz/internal/judge"},
+	{"fuzz/internal/judge", "wal"},
 	{"fuzz/mutants", ""}, // runs tests of this module, but uses none of its code
 	{"internal/testkit/damage", "internal/testkit/refdecoder internal/vfs/memfs internal/vfs"}, // for tests
 	{"internal/testkit/refdecoder", ""},                                   // must not share mistakes with package segment

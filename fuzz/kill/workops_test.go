@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 
+	"github.com/tidemark/tidemark/fuzz/internal/judge"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -15,8 +16,8 @@ const long = 400
 const bulk = 4000
 
 // do does one operation. An error means that the log broke a promise.
-func (k *worker) do(kind Kind, rnd *rand.Rand) error {
-	if kind.isBarrier() {
+func (k *worker) do(kind judge.Kind, rnd *rand.Rand) error {
+	if kind.IsBarrier() {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 	} else {
@@ -28,23 +29,23 @@ func (k *worker) do(kind Kind, rnd *rand.Rand) error {
 	}
 	var err error
 	switch kind {
-	case Append, Large:
-		err = k.call(Op{Kind: kind, N: 1})
-	case Async, Unwaited, Single:
+	case judge.Append, judge.Large:
+		err = k.call(judge.Op{Kind: kind, N: 1})
+	case judge.Async, judge.Unwaited, judge.Single:
 		err = k.async(kind)
-	case Batch, AsyncBatch, MetaBatch:
-		err = k.call(Op{Kind: kind, N: 1 + rnd.IntN(6)})
-	case Bulk:
-		err = k.call(Op{Kind: kind, N: bulk})
-	case Front:
+	case judge.Batch, judge.AsyncBatch, judge.MetaBatch:
+		err = k.call(judge.Op{Kind: kind, N: 1 + rnd.IntN(6)})
+	case judge.Bulk:
+		err = k.call(judge.Op{Kind: kind, N: bulk})
+	case judge.Front:
 		err = k.truncateFront(rnd)
-	case Back, Overwrite, Replace:
+	case judge.Back, judge.Overwrite, judge.Replace:
 		err = k.truncateBack(kind, rnd)
-	case Reset, Install:
+	case judge.Reset, judge.Install:
 		err = k.reset(kind, rnd)
-	case Rotate, Sync:
-		err = k.call(Op{Kind: kind})
-	case Close:
+	case judge.Rotate, judge.Sync:
+		err = k.call(judge.Op{Kind: kind})
+	case judge.Close:
 		err = k.reopen()
 	}
 	if err != nil || k.log == nil {
@@ -57,20 +58,20 @@ func (k *worker) do(kind Kind, rnd *rand.Rand) error {
 }
 
 // call does an operation, waits for its outcome, and reports it.
-func (k *worker) call(op Op) error {
+func (k *worker) call(op judge.Op) error {
 	op, err := k.report.Called(op)
 	if err != nil {
 		return err
 	}
 	first, err := op.Do(k.log)
-	if (errors.Is(err, wal.ErrNoSpace) || errors.Is(err, wal.ErrNotReady)) && op.Kind == Sync { // pending appends are lost
+	if (errors.Is(err, wal.ErrNoSpace) || errors.Is(err, wal.ErrNotReady)) && op.Kind == judge.Sync { // pending appends are lost
 		err = errors.Join(err, k.resolve())
 	}
 	return k.returned(op, first, err)
 }
 
-func (k *worker) async(kind Kind) error {
-	op, err := k.report.Called(Op{Kind: kind, N: 1})
+func (k *worker) async(kind judge.Kind) error {
+	op, err := k.report.Called(judge.Op{Kind: kind, N: 1})
 	if err != nil {
 		return err
 	}
@@ -84,14 +85,14 @@ func (k *worker) async(kind Kind) error {
 	if err := k.report.Placed(op, p.First); err != nil {
 		return err
 	}
-	if kind == Unwaited {
+	if kind == judge.Unwaited {
 		k.unwaited.Lock()
 		defer k.unwaited.Unlock()
 		list := append(k.unwaited.list, pending{op, p})
 		k.unwaited.list = list[max(0, len(list)-1000):]
 		return nil
 	}
-	if kind == Single { // no truncation runs, so the record still has its LSN
+	if kind == judge.Single { // no truncation runs, so the record still has its LSN
 		return k.returned(op, p.First, k.log.WaitDurable(context.Background(), p.First))
 	}
 	return k.returned(op, p.First, p.Wait(context.Background()))
@@ -113,11 +114,11 @@ func (k *worker) truncateFront(rnd *rand.Rand) error {
 		drop = n
 	}
 	to := first + wal.LSN(drop)
-	return k.call(Op{Kind: Front, Arg: to})
+	return k.call(judge.Op{Kind: judge.Front, Arg: to})
 }
 
 // truncateBack drops some of the newest records. Overwrite and Replace append others in the same batch.
-func (k *worker) truncateBack(kind Kind, rnd *rand.Rand) error {
+func (k *worker) truncateBack(kind judge.Kind, rnd *rand.Rand) error {
 	first, last := k.log.FirstLSN(), k.log.LastLSN()
 	n := int(last + 1 - first)
 	drop := rnd.IntN(min(n, 30) + 1)
@@ -125,25 +126,25 @@ func (k *worker) truncateBack(kind Kind, rnd *rand.Rand) error {
 		drop = n
 	}
 	to := last - wal.LSN(drop)
-	if kind == Back {
-		return k.call(Op{Kind: Back, Arg: to})
+	if kind == judge.Back {
+		return k.call(judge.Op{Kind: judge.Back, Arg: to})
 	}
-	return k.call(Op{Kind: kind, N: 1 + rnd.IntN(4), Arg: to})
+	return k.call(judge.Op{Kind: kind, N: 1 + rnd.IntN(4), Arg: to})
 }
 
 // reset drops all records. The next LSN is up to 50 lower than without the reset, or up to 99
 // higher. Install appends other records in the same batch, or none.
-func (k *worker) reset(kind Kind, rnd *rand.Rand) error {
+func (k *worker) reset(kind judge.Kind, rnd *rand.Rand) error {
 	next := k.log.LastLSN() + 100 - min(k.log.LastLSN()+99, wal.LSN(rnd.IntN(150)))
-	if kind == Install {
-		return k.call(Op{Kind: kind, N: rnd.IntN(4), Arg: next})
+	if kind == judge.Install {
+		return k.call(judge.Op{Kind: kind, N: rnd.IntN(4), Arg: next})
 	}
-	return k.call(Op{Kind: Reset, Arg: next})
+	return k.call(judge.Op{Kind: judge.Reset, Arg: next})
 }
 
 // reopen closes the log and opens it again.
 func (k *worker) reopen() error {
-	op, err := k.report.Called(Op{Kind: Close})
+	op, err := k.report.Called(judge.Op{Kind: judge.Close})
 	if err != nil {
 		return err
 	}

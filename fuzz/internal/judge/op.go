@@ -1,4 +1,4 @@
-package kill
+package judge
 
 import (
 	"context"
@@ -31,7 +31,7 @@ func (ids *IDs) Next(kind Kind) ID {
 // Kind is a kind of operation.
 type Kind byte
 
-// The kinds, with their letters in a [Report] and in [Work.Ops].
+// The kinds, with their letters in a [Report].
 const (
 	Append     Kind = 'a'
 	Large      Kind = 'L' // Append of a record that takes several writes
@@ -54,9 +54,9 @@ const (
 	Open       Kind = 'o' // only reported: each workload has its own options
 )
 
-// isBarrier reports whether a workload must make no other call at the same time, except to read or
+// IsBarrier reports whether a workload must make no other call at the same time, except to read or
 // to wait. So each other operation is either before a barrier or after it.
-func (k Kind) isBarrier() bool { return k.truncatesBack() || k.resets() || k == Close }
+func (k Kind) IsBarrier() bool { return k.truncatesBack() || k.resets() || k == Close }
 
 func (k Kind) truncatesBack() bool { return k == Back || k == Overwrite || k == Replace }
 func (k Kind) resets() bool        { return k == Reset || k == Install }

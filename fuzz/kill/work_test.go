@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/tidemark/tidemark/fuzz/internal/judge"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -27,7 +28,7 @@ type Work struct {
 	Loop        bool   // do random Ops until the log fails; otherwise each once, in order
 	Writers     int    // goroutines, with Loop
 	Seed        uint64
-	First       ID // all operations have higher IDs
+	First       judge.ID // all operations have higher IDs
 	Sync        wal.SyncPolicy
 	SegmentSize int64
 	Grows       bool // segments begin small, and grow in place
@@ -43,7 +44,7 @@ const AnyCause syscall.Errno = 1 << 12
 type worker struct {
 	Work
 	fs     wal.FS
-	report *Report
+	report *judge.Report
 	failed atomic.Bool
 	denied atomic.Int64 // operations refused since the last success
 	// Locked for writing during a barrier, and for reading during all other operations.
@@ -59,14 +60,14 @@ type worker struct {
 
 // pending is an asynchronous append that no call has waited for yet.
 type pending struct {
-	op Op
+	op judge.Op
 	p  wal.Pending
 }
 
 // Run does the work on a log in fsys, and writes a report of it. It returns when the work is done,
 // or when the log has failed. An error means that the log broke a promise.
 func (w Work) Run(fsys wal.FS, report io.Writer) error {
-	k := &worker{Work: w, fs: fsys, report: NewReport(report, w.Sync, w.First)}
+	k := &worker{Work: w, fs: fsys, report: judge.NewReport(report, w.Sync, w.First)}
 	if err := k.open(); err != nil {
 		return err
 	}
@@ -91,7 +92,7 @@ const patience = 50
 // loop does random operations until the log has failed.
 func (k *worker) loop(rnd *rand.Rand) error {
 	for !k.failed.Load() && k.denied.Load() < patience {
-		if err := k.do(Kind(k.Ops[rnd.IntN(len(k.Ops))]), rnd); err != nil {
+		if err := k.do(judge.Kind(k.Ops[rnd.IntN(len(k.Ops))]), rnd); err != nil {
 			return err
 		}
 	}
@@ -103,7 +104,7 @@ func (k *worker) loop(rnd *rand.Rand) error {
 func (k *worker) once() error {
 	rnd := rand.New(rand.NewPCG(k.Seed, 0))
 	for _, letter := range k.Ops {
-		for _, kind := range []Kind{Kind(letter), Kind(letter), Append} {
+		for _, kind := range []judge.Kind{judge.Kind(letter), judge.Kind(letter), judge.Append} {
 			if err := k.do(kind, rnd); err != nil {
 				return err
 			}
@@ -136,7 +137,7 @@ func (k *worker) end() error {
 			}
 		}
 	}
-	op, err := k.report.Called(Op{Kind: Close})
+	op, err := k.report.Called(judge.Op{Kind: judge.Close})
 	if err != nil {
 		return err
 	}
@@ -151,7 +152,7 @@ func (k *worker) end() error {
 }
 
 // closed reports what Close returned.
-func (k *worker) closed(op Op, err error) error {
+func (k *worker) closed(op judge.Op, err error) error {
 	if errors.Is(err, wal.ErrNoSpace) || errors.Is(err, wal.ErrNotReady) { // some pending appends are lost
 		if err := k.resolve(); err != nil {
 			return err
@@ -164,7 +165,7 @@ func (k *worker) closed(op Op, err error) error {
 // open opens the log. If that fails, it tries once more.
 func (k *worker) open() error {
 	for try := 0; ; try++ {
-		op, err := k.report.Called(Op{Kind: Open})
+		op, err := k.report.Called(judge.Op{Kind: judge.Open})
 		if err != nil {
 			return err
 		}
@@ -194,7 +195,7 @@ func (k *worker) open() error {
 }
 
 // returned reports the outcome of an operation.
-func (k *worker) returned(op Op, first wal.LSN, err error) error {
+func (k *worker) returned(op judge.Op, first wal.LSN, err error) error {
 	if err == nil {
 		k.denied.Store(0)
 		return k.report.Succeeded(op, first)

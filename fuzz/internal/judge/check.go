@@ -1,4 +1,4 @@
-package kill
+package judge
 
 import (
 	"fmt"
@@ -70,7 +70,7 @@ func (m *Model) match(found State, meta []byte, ending Ending) (ID, error) {
 // untilBarrier returns the number of operations before the first barrier that was not refused.
 func untilBarrier(ops []*entry) int {
 	for i, e := range ops {
-		if e.Kind.isBarrier() && e.fate != refused {
+		if e.Kind.IsBarrier() && e.fate != refused {
 			return i
 		}
 	}

@@ -1,4 +1,4 @@
-package kill
+package judge
 
 import (
 	"fmt"
@@ -90,6 +90,14 @@ func (m *Model) Called(op Op) {
 	m.byID[op.ID] = e
 }
 
+// LastCalled returns the newest operation. ok is false if none was called since the base.
+func (m *Model) LastCalled() (op Op, ok bool) {
+	if len(m.ops) == 0 {
+		return Op{}, false
+	}
+	return m.ops[len(m.ops)-1].Op, true
+}
+
 // Durable notes that an operation returned, and is durable.
 func (m *Model) Durable(id ID, first wal.LSN) error { return m.returned(id, first, durable) }
 
@@ -125,14 +133,14 @@ func (m *Model) returned(id ID, first wal.LSN, f fate) error {
 	if f != durable {
 		return nil
 	}
-	if e.Kind == Sync || e.Kind.isBarrier() {
+	if e.Kind == Sync || e.Kind.IsBarrier() {
 		for _, other := range m.ops {
 			if other.placed != 0 && other.placed < e.called && other.fate < durable {
 				other.fate = durable
 			}
 		}
 	}
-	if e.Kind.isBarrier() {
+	if e.Kind.IsBarrier() {
 		return m.settle(e)
 	}
 	return nil
