@@ -142,6 +142,7 @@ func TestCheckAcceptsTheRest(t *testing.T) {
 	}
 	for name, body := range map[string]string{
 		"bench/bench.go":                         `import ("os"; "sync"; "sync/atomic"; "tidemark/wal"; "tidemark/internal/vfs")`,
+		"fuzz/doc.go":                            "",
 		"fuzz/fuzz_test.go":                      `import ("sync"; "tidemark/wal/waltest"; "tidemark/index"; "tidemark/internal/testkit/refdecoder")`,
 		"internal/testkit/refdecoder/decoder.go": `import ("encoding/binary"; "io"; "github.com/cespare/xxhash/v2")`,
 		"index/doc.go":                           "",
