@@ -9,30 +9,21 @@ git:
 
 before:
   hooks:
-    - bash .ci/notices notices/all cmd/walctl adapter/compress/cmd/walctl-decompress adapter/s3/cmd/walctl-s3 service/cmd/tidemark
-    - bash .ci/notices notices/walctl cmd/walctl adapter/compress/cmd/walctl-decompress adapter/s3/cmd/walctl-s3
+    - bash .ci/notices notices/all cmd/walctl service/cmd/tidemark
+    - bash .ci/notices notices/walctl cmd/walctl
     - bash .ci/notices notices/tidemark service/cmd/tidemark
 
 builds:
   - &program
     id: walctl
     binary: walctl
-    main: ./cmd/walctl
+    dir: cmd/walctl
+    main: .
     env: [CGO_ENABLED=0]
     flags: [-trimpath, -buildvcs=true] # the go command derives the module's version from git
     ldflags: [-s -w]
     mod_timestamp: "{{ .CommitTimestamp }}"
     targets: [linux_amd64, linux_arm64, darwin_amd64, darwin_arm64, windows_amd64]
-  - <<: *program
-    id: walctl-decompress
-    binary: walctl-decompress
-    dir: adapter/compress
-    main: ./cmd/walctl-decompress
-  - <<: *program
-    id: walctl-s3
-    binary: walctl-s3
-    dir: adapter/s3
-    main: ./cmd/walctl-s3
   - <<: *program
     id: tidemark
     binary: tidemark
@@ -53,7 +44,7 @@ nfpms:
   - &package
     id: walctl
     package_name: walctl
-    ids: [walctl, walctl-decompress, walctl-s3]
+    ids: [walctl]
     description: Verifies, repairs and copies Tidemark write-ahead logs
     homepage: https://github.com/tidemark/tidemark
     maintainer: The Tidemark authors

@@ -47,6 +47,12 @@ host_at() {
 # published DIR reports whether users can install the module in DIR.
 published() { [[ ! $1 =~ (^|/)(bench|fuzz|internal|check)(/|$) ]]; }
 
+# The test command of README.md. walctl's module has the core and two adapters among its dependencies.
+readonly readme_test="go test -C cmd/walctl $module/..."
+
+# log_packages lists the packages of the core and of walctl, for a go command in cmd/walctl. The slowest is first.
+log_packages() { go list -C cmd/walctl "$module/wal" "$module/..." | grep -v "^$module/adapter/"; }
+
 # need PROGRAM PACKAGE... installs the packages with apt-get on Linux, if the program is missing.
 need() {
 	if command -v "$1" >/dev/null || [ "$(go env GOOS)" != linux ]; then return; fi

@@ -33,7 +33,7 @@ readonly everything='*.go *go.mod *go.sum *go.work'
 
 part gate 'the gate itself, so that a release has passed both' 'bash .ci/run' ''
 part lint 'go vet for five platforms, and staticcheck for the tools and the other systems' lint_everything "$everything .ci/checks.sh"
-part log 'the log and walctl at scale ci, with Chromium and real write errors' log_at_ci "$log cmd bench"
+part log 'the log and walctl at scale ci, with Chromium and real write errors' log_at_ci "$log cmd bench" 'adapter/compress adapter/s3'
 part crashes 'crashes, damage and kills at scale ci' crashes_at_ci "$root"
 part model 'the log against its model, and linearizable histories' 'go test -C fuzz/model . -scale ci -timeout 30m' fuzz/model "$log"
 part operator "each remedy that walctl prints, after each damage to each kind of log, and real bad sectors" obey_walctl 'bench/engines/operator bench/engines/internal/baddisk bench/engines/go.mod' "$log cmd adapter"
@@ -41,10 +41,10 @@ part old-age '2,000 short runs of each kind of log, on ext4' 'old_age ext4' 'ben
 part machines '2,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine 1000' cmd "$log"
 part queues '2,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue 1000' cmd "$log"
 part kernel 'real file systems: power cuts, the simulated disk beside them, odd situations, and a soak' on_real_systems 'fuzz/kill fuzz/internal fuzz/world fuzz/soak fuzz/histories' "$log"
-part nobody 'go test ./... with Go 1.27, as the user nobody, on a tmpfs, with a space in its path' as_nobody "$root"
+part nobody "the README's test command with Go 1.27, as the user nobody, on a tmpfs, with a space in its path" as_nobody "$root adapter/compress adapter/s3"
 part wine 'the log and walctl for Windows' 'bash .ci/wine ./wal/... ./segment ./index ./recovery ./internal/... ./cmd/... -timeout 30m' "$log cmd .ci/wine"
 part processors 'the format and recovery on arm64, 386 and s390x, which continue the logs of each other' on_other_processors 'index segment recovery internal/testkit/refdecoder fuzz :!fuzz/mutants' "$log cmd"
-part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter .ci/seaweedfs bench/engines/etcdraft' "$log cmd service"
+part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter .ci/seaweedfs bench/engines/etcdraft' "$log service"
 part collector "the OpenTelemetry collector's own tests on adapter/otel, and a real collector with 20 kills and with unreadable items" with_collector 'adapter/otel bench/engines/otel bench/engines/internal/baddisk bench/engines/go.mod' "$log adapter/compress"
 part service 'the server at scale ci, with Chromium, real write errors and the obedient operator' service_at_ci 'service docs/cluster' "$below_service cmd"
 part committed '5,000 histories of transactions, backups, restores and forced promotions' committed_records service/cmd/tidemark "$below_service service"
@@ -54,10 +54,10 @@ part rig 'each row of the fault rig, at a tenth of its size' 'rig 0.1 1a442383' 
 part deploy 'the unit, the chart and the Compose file as processes, and updates on the API server of Kubernetes' deployments service/deploy "$below_service service"
 part guest 'the packages under systemd, and the Compose file under Docker, in an emulated Debian' 'in_guest unit compose' "$deployment"
 part tagging 'a release in a scratch clone, with its packages' 'bash .ci/try-release' '.ci .goreleaser.yaml *go.mod *go.sum *go.work'
-part race-log 'the race detector for the core' 'race .' "$root"
+part race-log 'the race detector for the core and walctl' race_log "$root"
 part race-adapters 'the race detector for the adapters' race_adapters adapter "$log"
 part race-service 'the race detector for the server' 'race service' service "$below_service"
-part fuzz-log 'each fuzz target of the core and the adapters, for 10 s' fuzz_log "$root adapter"
+part fuzz-log 'each fuzz target of the core, walctl and the adapters, for 10 s' fuzz_log "$root adapter"
 part fuzz-service 'each fuzz target of the server, for 10 s' 'fuzz_modules service' 'service fuzz/run-targets.sh fuzz/own.sh' "$below_service"
 part promises "the promises, with the crash tests of the last release's example" 'go test -C internal/compat ./... -run TestCore -timeout 30m' internal/compat "$log"
 part install 'each line of docs/install.md, from a git URL and from a proxy' 'bash .ci/install' '.ci/install .ci/pin README.md docs/install.md' "$everything"
@@ -143,6 +143,7 @@ lint_everything() {
 	for platform in $platforms; do
 		step "go vet for $platform"
 		GOOS=${platform%/*} GOARCH=${platform#*/} go vet ./...
+		GOOS=${platform%/*} GOARCH=${platform#*/} go vet -C cmd/walctl -tags nos3 ./...
 	done
 	for dir in $modules; do
 		step "$dir"
@@ -160,7 +161,7 @@ log_at_ci() {
 	need_chromium
 	need_xfs
 	# shellcheck disable=SC2046
-	TEST_SCALE=ci go test $(go list ./wal ./... | grep -vE "^$module/(fuzz|examples)") -timeout 30m # the slowest first
+	TEST_SCALE=ci go test -C cmd/walctl $(log_packages | grep -vE "^$module/(fuzz|examples)") -timeout 30m
 }
 
 crashes_at_ci() { TEST_SCALE=ci go test ./fuzz/... ./examples/... -timeout 30m; }
@@ -168,11 +169,11 @@ crashes_at_ci() { TEST_SCALE=ci go test ./fuzz/... ./examples/... -timeout 30m; 
 # combinations_of KIND N: a history keeps only one processor busy, so two processes take N seeds each.
 combinations_of() {
 	printf '%s\n' 1 10001 | GOGC=400 xargs -P 2 -n 1 \
-		go test ./cmd/walctl -run "^Test${1}Combinations\$" -count 1 -cpu 1 -timeout 50m -v -scale long -combined.histories "$2" -combined.seed
+		go test -C cmd/walctl . -run "^Test${1}Combinations\$" -count 1 -cpu 1 -timeout 50m -v -scale long -combined.histories "$2" -combined.seed
 }
 
 long_combinations() {
-	TEST_SCALE=long go test ./cmd/walctl -run '^TestCombinations$' -timeout 0 -v
+	TEST_SCALE=long go test -C cmd/walctl . -run '^TestCombinations$' -timeout 0 -v
 	TEST_SCALE=long go test -C adapter/etcdraft . -run '^TestCombinations$' -timeout 0 -v
 }
 
@@ -235,14 +236,15 @@ as_nobody() (
 	trap 'chmod -R u+w "$home" && rm -rf "$home"' EXIT
 	mkdir "$home/check out" "$home/tmp"
 	git ls-files -z | xargs -0 cp --parents -t "$home/check out"
-	go mod download
-	GOPROXY=file://$(go env GOMODCACHE)/cache/download GOMODCACHE=$home/mod go mod download
+	go mod download -C cmd/walctl
+	GOPROXY=file://$(go env GOMODCACHE)/cache/download GOMODCACHE=$home/mod go mod download -C cmd/walctl
 	goroot=$(GOTOOLCHAIN=$newest_go go env GOROOT)
 	cp -r "$goroot" "$home/goroot"
 	chown -R nobody: "$home"
 	cd "$home/check out"
+	# shellcheck disable=SC2086
 	setpriv --reuid=nobody --regid="$(id -gn nobody)" --clear-groups env -i PATH="$home/goroot/bin:$PATH" HOME="$home" TMPDIR="$home/tmp" \
-		GOMODCACHE="$home/mod" GOFLAGS="$GOFLAGS" GOPROXY=off GOTOOLCHAIN=local go test ./...
+		GOMODCACHE="$home/mod" GOFLAGS="$GOFLAGS" GOPROXY=off GOTOOLCHAIN=local $readme_test
 )
 
 on_other_processors() {
@@ -329,9 +331,15 @@ guest_power_cuts() { in_guest "power unsynced $1 20 10" "power log $1 100 100" "
 
 guest_write_errors() { in_guest 'sync-errors ext4' 'sync-errors xfs'; }
 
-# race DIR tests a module with the race detector. The tests of the night stay out, since it distorts time.
+# race DIR [PACKAGE...] tests a module, or the packages, with the race detector. The tests of the night stay out, since it distorts time.
 # The race detector keeps a core busy for each test. With more tests than cores, servers miss their timeouts.
-race() { TEST_NIGHT=false CGO_ENABLED=1 go test -C "$1" -race -parallel "$(nproc)" ./... -timeout 30m; }
+race() {
+	[ $# != 1 ] || set -- "$1" ./...
+	TEST_NIGHT=false CGO_ENABLED=1 go test -C "$1" -race -parallel "$(nproc)" "${@:2}" -timeout 30m
+}
+
+# shellcheck disable=SC2046
+race_log() { race cmd/walctl $(log_packages); }
 
 race_adapters() {
 	local dir
@@ -356,7 +364,7 @@ fuzz_modules() {
 }
 
 # shellcheck disable=SC2046
-fuzz_log() { fuzz_modules . $(adapters); }
+fuzz_log() { fuzz_modules . cmd/walctl $(adapters); }
 
 obey_walctl() {
 	go test -C bench/engines ./operator -scale ci -v -timeout 30m

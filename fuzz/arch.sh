@@ -55,7 +55,7 @@ hand_over() {
 exchange_logs() {
 	local first second n
 	for first; do
-		GOARCH=$first go build -o "$work/walctl-$first" ./cmd/walctl
+		GOARCH=$first go build -C cmd/walctl -tags nos3 -o "$work/walctl-$first"
 	done
 	for n in {1..400}; do printf '%*d\n' $((n * n % 2500)) "$n"; done >"$work/lines"
 	cat "$work/lines" "$work/lines" | tr -d '\n' >"$work/records"

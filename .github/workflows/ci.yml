@@ -53,7 +53,7 @@ jobs:
       # With CI=false, a test skips if it needs root or a missing program. The gate runs those tests.
       - run: GOTOOLCHAIN=auto CI=false bash .ci/test -published -count 1 ${{ matrix.flags }}
 
-  # The core alone, with the oldest Go that it supports.
+  # The core and walctl, with the oldest Go that they support.
   systems:
     strategy:
       fail-fast: false
@@ -69,3 +69,4 @@ jobs:
           go-version: 1.25.x
           check-latest: true
       - run: go test -count 1 -timeout 40m ./... # a sync is slow on both
+      - run: go test -C cmd/walctl -count 1 -timeout 30m ./...

@@ -2,6 +2,8 @@ module github.com/tidemark/tidemark/adapter/compress
 
 go 1.25.0
 
+replace github.com/tidemark/tidemark => ../..
+
 require (
 	github.com/klauspost/compress v1.20.5
 	github.com/tidemark/tidemark v0.0.0-20270109173842-b50aa6108711

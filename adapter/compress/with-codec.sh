@@ -15,6 +15,5 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 export GOWORK=$work/go.work TEST_CODEC=$1 GOFLAGS="${GOFLAGS:-} -overlay=$work/overlay.json"
 printf '{"Replace": {"%s": "%s"}}\n' "$PWD/fuzz/overlay_test.go" "$PWD/adapter/compress/testdata/codec.go" >"$work/overlay.json"
-pin=$(grep -oE 'github.com/\S+/tidemark v\S+' adapter/compress/go.mod)
-printf 'go 1.25.0\nuse "%s"\nuse "%s"\nreplace %s => "%s"\n' "$PWD" "$PWD/adapter/compress" "$pin" "$PWD" >"$GOWORK"
+printf 'go 1.25.0\nuse "%s"\nuse "%s"\n' "$PWD" "$PWD/adapter/compress" >"$GOWORK"
 "${@:2}"

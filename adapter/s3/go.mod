@@ -2,6 +2,8 @@ module github.com/tidemark/tidemark/adapter/s3
 
 go 1.25.0
 
+replace github.com/tidemark/tidemark => ../..
+
 require (
 	github.com/aws/aws-sdk-go-v2 v1.51.2
 	github.com/aws/aws-sdk-go-v2/config v1.34.3

@@ -25,8 +25,8 @@ var archiveCommand = command{
 	short: "copy what is new in a log to a directory or to S3",
 	long: `
 Adds the durable records of the log in DIR to the archive in STORE. That is a directory,
-or s3://BUCKET/PREFIX, which needs the program walctl-s3. A program may write to the log
-meanwhile, and does not notice.
+or s3://BUCKET/PREFIX. A program may write to the log meanwhile,
+and does not notice.
 
 Unlike a backup, an archive keeps the log as it was at each upload, also after the log
 has dropped those records. "walctl restore" goes back to any of these points.

@@ -25,7 +25,7 @@ Prints the backlog of the queue in DIR, and a line for each consumer:
   damaged  items that it has passed, because it could not read them
 
 consumers writes nothing, and works while a program uses the queue. It shows the last
-save. Only the ages need -keys, or the program walctl-decompress.
+save. Only the ages need -keys.
 
 It also works on a damaged queue, but does not look for damage: "walctl verify" does.
 To delete a consumer that no longer runs, see "walctl help drop".`,

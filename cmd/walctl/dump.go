@@ -63,8 +63,8 @@ are those of the stream. In a set, -raw and -decode need -stream.
 In a queue, dump prints the time of each item, and the consumers in each meta. -raw
 and -decode get the items without their times.
 
-An encrypted log needs -keys, and a compressed one the program walctl-decompress:
-see "walctl help keys". -groups needs neither, and prints the stored bytes.
+An encrypted log needs -keys: see "walctl help keys". -groups needs none, and
+prints the stored bytes.
 
 -groups shows how the records lie in the files, also those that are no longer part of
 the log. Each line then begins with an offset in bytes. A group is what the log has
@@ -293,7 +293,7 @@ func (d *dumper) records(ctx context.Context, pieces iter.Seq2[logdir.Piece, err
 		if err == nil {
 			done, err = d.printPiece(p)
 		}
-		if d.out.json && (errors.Is(err, codec.ErrKey) || errors.Is(err, codec.ErrCodec)) {
+		if d.out.json && errors.Is(err, codec.ErrKey) {
 			_ = d.put(failedLine{Failed: words.Undecoded(err)}) // err is the one to report
 		}
 		if done || err != nil {

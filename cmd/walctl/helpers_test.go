@@ -179,17 +179,8 @@ func printed(t *testing.T, print func(printer) error) string {
 
 // process returns walctl as a process of its own.
 func process(line ...string) *exec.Cmd {
-	c := exec.Command(os.Args[0], "-test.run", "^TestIsWalctl$")
-	c.Env = append(os.Environ(), "WALCTL_LINE="+strings.Join(line, "\n"), "GORACE=atexit_sleep_ms=0") // the default is a second
+	c := exec.Command(must(os.Executable()), line...)
+	c.Args[0] = "walctl"                                     // see TestMain
+	c.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0") // the default is a second
 	return c
-}
-
-// TestIsWalctl is not a test: it is the program itself, for tests that need a process.
-func TestIsWalctl(t *testing.T) {
-	line, ok := os.LookupEnv("WALCTL_LINE")
-	if !ok {
-		t.Skip("only for other tests")
-	}
-	os.Args = append([]string{"walctl"}, strings.Split(line, "\n")...)
-	main()
 }

@@ -50,11 +50,10 @@ func (l spanLine) String() string {
 }
 
 func runHistory(ctx context.Context, out printer, fsys vfs.FS, where string) error {
-	store, end, err := archiving.OpenStore(fsys, where)
+	store, err := archiving.OpenStore(ctx, fsys, where)
 	if err != nil {
 		return err
 	}
-	defer end()
 	spans, err := archive.History(ctx, store)
 	if err != nil {
 		err = fmt.Errorf("history: %s: %w", where, err)

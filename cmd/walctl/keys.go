@@ -10,7 +10,6 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/census"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
-	"github.com/tidemark/tidemark/cmd/walctl/internal/decompress"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 )
@@ -42,12 +41,7 @@ So does truncate, if the log has a meta. The others need keys only for the strea
 set, the ages in a queue, or a snapshot in an archive. Copies and exports stay encrypted.
 This makes a plain copy, except of an etcdraft node with a snapshot:
 
-  walctl dump -keys FILE -json DIR | walctl import - NEW
-
-To show compressed records, walctl runs the program ` + decompress.Name + `. It looks for
-that beside itself, and in the PATH. To install it:
-
-  ` + decompress.Install,
+  walctl dump -keys FILE -json DIR | walctl import - NEW`,
 	examples: []example{
 		{"walctl keys DIR", "lists the ids of the keys in use"},
 		{"walctl keys -keys /etc/db/keys /backup/db-wal", "checks that these keys read a backup"},

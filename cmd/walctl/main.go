@@ -272,7 +272,6 @@ func (t *tool) dispatch(args []string) (int, error) {
 	if err != nil {
 		return exitError, err
 	}
-	defer t.keys.Close()
 	return do(rest)
 }
 

@@ -17,7 +17,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/testkit/need"
 	"github.com/tidemark/tidemark/internal/vfs"
 )
 
@@ -37,24 +36,7 @@ var exits = map[int]struct {
 	exitInterrupted: {"dump -follow -from 1 log", "closed in order"},
 }
 
-// TestInstalledBinaryHasTheExitCodes installs walctl as the documents say, except that it takes the
-// source from here, and runs it once for each exit code.
-func TestInstalledBinaryHasTheExitCodes(t *testing.T) {
-	need.Programs(t, "go")
-	_, rest, _ := strings.Cut(document(t, "go.mod"), "module ")
-	module, _, _ := strings.Cut(rest, "\n")
-	path := module + "/cmd/walctl"
-	for _, name := range []string{"README.md", "docs/library/operating.md"} {
-		require.Contains(t, document(t, name), "go install "+path+"@latest")
-	}
-	bin := t.TempDir()
-	install := exec.Command("go", "install", "-buildvcs=false", "-ldflags=-s", path) // the flags save most of the time
-	install.Dir, install.Env = root, append(os.Environ(), "GOBIN="+bin)
-	out, err := install.CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	binary, err := exec.LookPath(filepath.Join(bin, "walctl"))
-	require.NoError(t, err)
-
+func TestTheProcessHasEachExitCode(t *testing.T) {
 	for _, e := range exitCodes {
 		c, ok := exits[e.code]
 		require.True(t, ok, "exit code %d has no test", e.code)
@@ -65,11 +47,11 @@ func TestInstalledBinaryHasTheExitCodes(t *testing.T) {
 			}
 		}
 		copyDir(t, threeSegments(t), dir, vfs.OS(), filepath.Join(here, "origin"))
-		run := exec.Command(binary, strings.Fields(c.line)...)
+		run := process(strings.Fields(c.line)...)
 		run.Dir = here
 		if e.code == exitInterrupted {
 			interrupt(t, run)
-		} else if err = run.Run(); err != nil {
+		} else if err := run.Run(); err != nil {
 			require.IsType(t, new(exec.ExitError), err)
 		}
 		require.Equal(t, e.code, run.ProcessState.ExitCode(), c.line)

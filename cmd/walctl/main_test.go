@@ -3,6 +3,8 @@ package main
 import (
 	"flag"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -50,7 +52,11 @@ func TestJournalThatCannotBeReadFailsTheCommand(t *testing.T) {
 	}
 }
 
+// TestMain is walctl itself if it runs under that name. So no test waits for the linker.
 func TestMain(m *testing.M) {
+	if filepath.Base(os.Args[0]) == "walctl" {
+		main()
+	}
 	slog.SetLogLoggerLevel(slog.LevelError + 1) // the tests cause trouble on purpose
 	flag.Parse()
 	if flag.Lookup("test.bench").Value.String() == "" { // a benchmark reports the size of the heap

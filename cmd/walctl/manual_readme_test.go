@@ -17,11 +17,11 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-const root = "../.." // the root of the module, with README.md
+const root = "../.." // the root of the repository, with README.md
 
 func readme(t *testing.T) string { return document(t, "README.md") }
 
-// document returns a file of the module as text.
+// document returns a file of the repository as text.
 func document(t *testing.T, name string) string {
 	b, err := os.ReadFile(filepath.Join(root, name))
 	require.NoError(t, err)
@@ -103,7 +103,6 @@ func TestFilesAndCommandsOfTheReadmeExist(t *testing.T) {
 	for _, dir := range regexp.MustCompile(`go run \./(\S+)`).FindAllStringSubmatch(text, -1) {
 		require.DirExists(t, filepath.Join(root, dir[1]))
 	}
-	require.Contains(t, text, "\ngo test ./...\n")
 }
 
 func TestCommandsAndFlagsOfTheManualExist(t *testing.T) {

@@ -56,7 +56,7 @@ func TestCheckReports(t *testing.T) {
 		"several in a file, by line": {"index/index.go", "import \"sync/atomic\"\nvar f = atomic.AddInt64\ntype RowHelper int",
 			"4: atomic.AddInt64: use a type of sync/atomic\n5: RowHelper: Helper does not describe the type"},
 
-		"a second judge": {"cmd/walctl/ls.go", "import s \"tidemark/segment\"\nconst torn = s.StopInvalid",
+		"a second judge": {"wal/log.go", "import s \"tidemark/segment\"\nconst torn = s.StopInvalid",
 			"4: StopInvalid: ask package recovery what the end of a segment means"},
 		"a search for watermarks": {"wal/log.go", "var c = scanner.Claims()",
 			"3: Claims: ask package recovery what the end of a segment means"},
@@ -129,8 +129,8 @@ func TestCheckReportsPackages(t *testing.T) {
 func TestCheckAcceptsTheRest(t *testing.T) {
 	tree := fstest.MapFS{
 		"go.mod": {Data: []byte("module " + module + "\n")},
-		"cmd/walctl/main.go": {Data: []byte("// Walctl inspects logs.\npackage main\nimport (\n_ \"os\"\n_ \"reflect\"\n_ \"" +
-			module + "/recovery\"\n)\n")},
+		"bench/main.go": {Data: []byte("// Bench measures logs.\npackage main\nimport (\n_ \"os\"\n_ \"reflect\"\n_ \"" +
+			module + "/wal\"\n)\n")},
 
 		// These are not packages of this module, so no rule holds for them.
 		"bench/peers/go.mod":        {Data: []byte("module peers\n")},

@@ -179,7 +179,7 @@ func importPath(spec *ast.ImportSpec) string {
 func (c *checker) checkOurs(src *source, spec *ast.ImportSpec, imported string) {
 	allowed, _ := importsOf(diagram, src.pkg)
 	if src.test {
-		allowed = append(strings.Fields(core), append(allowed, src.pkg, "internal/testkit/combined", "cmd/walctl/internal/logtest")...)
+		allowed = append(strings.Fields(core), append(allowed, src.pkg, "internal/testkit/combined")...)
 	}
 	if !slices.Contains(allowed, imported) {
 		c.report(src, spec, "%s may not import %s", src.pkg, imported)

@@ -2,7 +2,12 @@ package arch
 
 import (
 	"go/ast"
+	"go/token"
+	"os"
 	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // judges are the packages that may decide what the end of a segment means. The rigs in fuzz check their verdicts.
@@ -16,6 +21,20 @@ var evidence = map[string][]string{
 
 // evidenceMethods are the methods of segment.Scanner that look beyond the end of a scan.
 var evidenceMethods = []string{"Claims", "Blank"}
+
+// walctl is a module of its own, so the check of the core passes it by.
+func TestWalctlLeavesVerdictsToRecovery(t *testing.T) {
+	c := &checker{files: token.NewFileSet()}
+	packages, err := c.load(os.DirFS("../../cmd/walctl"))
+	require.NoError(t, err)
+	require.NotEmpty(t, packages)
+	for _, sources := range packages {
+		for _, src := range sources {
+			c.checkVerdicts(src)
+		}
+	}
+	require.Empty(t, c.found)
+}
 
 // checkVerdicts reports code outside of judges that uses the evidence.
 func (c *checker) checkVerdicts(src *source) {

@@ -162,10 +162,10 @@ func (r tree) programs(t *testing.T) map[string]string {
 func (r tree) build(t *testing.T, parent string) string {
 	bin, err := os.MkdirTemp(parent, ".bin")
 	require.NoError(t, err)
-	for _, dir := range r.modules(t) {
-		if module := r.part(dir); module.has("cmd") {
-			module.compile(t, "build", "-buildvcs=false", "-ldflags=-s", "-o", bin, "./cmd/...")
-		}
+	commands, err := os.ReadDir(r.path("cmd"))
+	require.NoError(t, err)
+	for _, command := range commands { // each in its own directory, since it may be a module
+		r.part("cmd/"+command.Name()).compile(t, "build", "-buildvcs=false", "-ldflags=-s", "-o", bin, ".")
 	}
 	return bin
 }

@@ -39,7 +39,7 @@ func TestTheObedientOperator(t *testing.T) {
 	slog.SetDefault(quiet) // for the owners that take no logger
 	dir := t.TempDir()
 	walctlPath = filepath.Join(dir, "walctl")
-	built, err := exec.Command("go", "build", "-C", "../../..", "-buildvcs=false", "-o", walctlPath, "./cmd/walctl").CombinedOutput()
+	built, err := exec.Command("go", "build", "-C", "../../../cmd/walctl", "-tags=nos3", "-buildvcs=false", "-o", walctlPath).CombinedOutput()
 	require.NoError(t, err, "%s", built)
 	keyFile = filepath.Join(dir, "keys")
 	require.NoError(t, os.WriteFile(keyFile, []byte(key), 0o600))

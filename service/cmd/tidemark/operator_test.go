@@ -47,7 +47,7 @@ func TestAnOperatorWhoObeysLosesNothingSilently(t *testing.T) {
 	}
 
 	walctl := filepath.Join(t.TempDir(), "walctl.exe")
-	out, err := exec.Command("go", "build", "-C", "../../..", "-o", walctl, "./cmd/walctl").CombinedOutput()
+	out, err := exec.Command("go", "build", "-C", "../../../cmd/walctl", "-tags=nos3", "-o", walctl).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	programs := operator.Programs{Walctl: walctl, Tidemark: func(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		t := &tool{ctx: ctx, program: "tidemark", stdin: strings.NewReader(""), stdout: stdout, stderr: stderr, parserOptions: onlyCommand(args[0])}

@@ -40,7 +40,7 @@ type site struct {
 func TestALogOnARealBadSector(t *testing.T) {
 	baddisk.Each(t, func(t *testing.T, d *baddisk.Disk) {
 		walctl := filepath.Join(t.TempDir(), "walctl")
-		built, err := exec.Command("go", "build", "-C", "../../../..", "-buildvcs=false", "-o", walctl, "./cmd/walctl").CombinedOutput()
+		built, err := exec.Command("go", "build", "-C", "../../../../cmd/walctl", "-tags=nos3", "-buildvcs=false", "-o", walctl).CombinedOutput()
 		require.NoError(t, err, "%s", built)
 		s := &site{Disk: d, t: t, walctlPath: walctl, dir: filepath.Join(d.Dir, "log"), backup: filepath.Join(t.TempDir(), "backup")}
 		s.write()

@@ -61,7 +61,7 @@ func TestAnItemInABadSectorStopsNoOther(t *testing.T) {
 	require.Equal(t, segments[0], r.sendAllButOneItem(remedy))
 
 	walctl := filepath.Join(t.TempDir(), "walctl")
-	out, err := exec.Command("go", "build", "-C", "../../../..", "-o", walctl, "./cmd/walctl").CombinedOutput()
+	out, err := exec.Command("go", "build", "-C", "../../../../cmd/walctl", "-tags=nos3", "-o", walctl).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	out, _ = exec.Command(walctl, strings.Fields(remedy)[1:]...).CombinedOutput() // it names the loss, and fails
 	advice := regexp.MustCompile(`walctl (repair -accept-loss .*)`).FindSubmatch(out)

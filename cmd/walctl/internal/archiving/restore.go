@@ -49,11 +49,10 @@ type Restored struct {
 
 // Restore makes log from the archive at where.
 func Restore(ctx context.Context, where string, log content.Log, o RestoreOptions) (done Restored, err error) {
-	store, end, err := OpenStore(log.FS, where)
+	store, err := OpenStore(ctx, log.FS, where)
 	if err != nil {
 		return done, err
 	}
-	defer end()
 	if warning := human.FutureWarning(o.Archive.Time); warning != "" {
 		o.Warn("restore: warning: %s", warning)
 	}

@@ -3,12 +3,12 @@
 package archiving
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
 
-	"github.com/tidemark/tidemark/cmd/walctl/internal/bucket"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -16,21 +16,20 @@ import (
 	"github.com/tidemark/tidemark/wal/archive"
 )
 
-// OpenStore returns the store at where. The caller calls end after its last use.
-func OpenStore(fsys vfs.FS, where string) (store archive.Store, end func(), err error) {
+// OpenStore returns the store at where.
+func OpenStore(ctx context.Context, fsys vfs.FS, where string) (archive.Store, error) {
 	switch {
 	case !isURL(where) && logdir.Dir{FS: fsys, Path: where}.Has(segment.FrontName):
-		return nil, nil, fmt.Errorf("%s has a log, want a STORE with an archive", where)
+		return nil, fmt.Errorf("%s has a log, want a STORE with an archive", where)
 	case !isURL(where):
-		return archive.Dir(where), func() {}, nil
+		return archive.Dir(where), nil
 	case strings.Contains(where, "@") && strings.HasPrefix(strings.ToLower(where), "s3:"): // no message may repeat a password
-		return nil, nil, errors.New("STORE has an @: put the credentials into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
+		return nil, errors.New("STORE has an @: put the credentials into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
 			"and write any other @ as %40")
 	case !strings.HasPrefix(strings.ToLower(where), "s3://"):
-		return nil, nil, fmt.Errorf("STORE must be a directory or s3://BUCKET/PREFIX: %w", human.Local(where))
+		return nil, fmt.Errorf("STORE must be a directory or s3://BUCKET/PREFIX: %w", human.Local(where))
 	}
-	b := bucket.Open(where)
-	return b, b.Close, nil
+	return openBucket(ctx, where)
 }
 
 // isURL reports whether text looks like a URL, also one with a mistake, or like a path on another host.

@@ -31,11 +31,10 @@ func Upload(ctx context.Context, log content.Log, where string, o UploadOptions)
 	if !isURL(where) && isWithin(log.FS, where, log.Path) {
 		return s, 0, fmt.Errorf("archive: got the STORE %s, want one outside the log in %s", where, log.Path)
 	}
-	store, end, err := OpenStore(log.FS, where)
+	store, err := OpenStore(ctx, log.FS, where)
 	if err != nil {
 		return s, 0, err
 	}
-	defer end()
 	if !isURL(where) {
 		store = archive.SharedDir(where, o.Perm)
 	}

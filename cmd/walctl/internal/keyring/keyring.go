@@ -6,7 +6,7 @@ import (
 	"errors"
 	"iter"
 
-	"github.com/tidemark/tidemark/cmd/walctl/internal/decompress"
+	"github.com/tidemark/tidemark/adapter/compress"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/recovery"
@@ -17,30 +17,26 @@ import (
 // AsStored opens any log, and needs no key.
 var AsStored = (*wal.Codec)(codec.AsStored())
 
-// Ring has the keys of a key file, and the program that decompresses.
+// Ring has the keys of a key file.
 type Ring struct {
-	path         string
-	read         func() ([]codec.Key, error) // nil: there is no key file
-	codec        *codec.Codec
-	decompressor decompress.Program
+	path  string
+	read  func() ([]codec.Key, error) // nil: there is no key file
+	codec *codec.Codec
 }
 
-// Open returns a ring with the keys in the file at path, or without keys if path is empty. The caller closes it.
+// Open returns a ring with the keys in the file at path, or without keys if path is empty.
 func Open(path string) (*Ring, error) {
 	r := &Ring{path: path}
 	if path != "" {
 		r.read = codec.KeyFile(path)
 	}
 	var err error
-	r.codec, err = codec.New(r.read, &r.decompressor, true)
+	r.codec, err = codec.New(r.read, compress.Off(), true)
 	if err != nil {
 		return nil, err
 	}
 	return r, nil
 }
-
-// Close ends the program that decompresses, if it runs.
-func (r *Ring) Close() { r.decompressor.Close() }
 
 // Path returns the path of the key file.
 func (r *Ring) Path() string { return r.path }
@@ -66,13 +62,13 @@ func (r *Ring) Codec() *wal.Codec { return (*wal.Codec)(r.codec) }
 // StrictCodec returns a codec for a writer. If it has keys, it refuses a plain log. A mistaken key file would
 // otherwise turn encryption on, and lock the log's program out.
 func (r *Ring) StrictCodec() (*wal.Codec, error) {
-	c, err := codec.New(r.read, &r.decompressor, false)
+	c, err := codec.New(r.read, compress.Off(), false)
 	return (*wal.Codec)(c), err
 }
 
-// CannotDecode reports whether err only says that walctl has got no keys, or cannot decompress.
+// CannotDecode reports whether err only says that walctl has got no keys.
 func (r *Ring) CannotDecode(err error) bool {
-	return errors.Is(err, wal.ErrKey) && !r.HasKeys() || errors.Is(err, wal.ErrCodec)
+	return errors.Is(err, wal.ErrKey) && !r.HasKeys()
 }
 
 // Decode returns p with plain data. After an error it returns p.
