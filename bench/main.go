@@ -64,7 +64,7 @@
 // Most committers only reserve room under the lock, and one call wakes them all. With about eight
 // of them, a second thread often takes the last one, and with it the sync. Such a sync is slower.
 //
-//	go run ./bench/ceiling
+//	go run ./bench -run 'durable, 8 goroutines'
 //
 // An append tries the lock for a moment before it parks. A sync.Mutex would park at once while
 // other goroutines are ready to run.

@@ -136,7 +136,7 @@ func closedLoop(r *Running, n, largest int, size func(*rand.Rand) int) (Result, 
 	}
 	run := func(d time.Duration) (records, bytes int64, all []*samples, err error) {
 		var count, total atomic.Int64
-		all, err = clientsOf(r.Log, n, func(c int, s *samples) error {
+		all, err = clients(n, func(c int, s *samples) error {
 			p := pools[c]
 			var mine, sum int64
 			defer func() { count.Add(mine); total.Add(sum) }()

@@ -24,8 +24,6 @@ type Command struct {
 	from   *string
 	cpu    *string
 	list   *bool
-
-	ceilings *bool
 }
 
 // Flags adds the flags to set.
@@ -40,8 +38,6 @@ func Flags(set *flag.FlagSet) *Command {
 		from:   set.String("from", "", "measure nothing; report the rounds in these `FILES` of -json together, separated by commas"),
 		cpu:    set.String("cpuprofile", "", "write a CPU profile to this `FILE`"),
 		list:   set.Bool("list", false, "list the workloads and the logs, and measure nothing"),
-
-		ceilings: set.Bool("ceilings", false, "also measure durable appends by minimal group commits in the format of the log"),
 	}
 }
 
@@ -54,9 +50,6 @@ func (c *Command) Run(w io.Writer, first Target, others ...Target) (*Report, err
 			return nil, err
 		}
 		return rep, rep.Text(w)
-	}
-	if *c.ceilings {
-		others = append(ceilings(first.Name), others...)
 	}
 	others, err := matching(*c.only, others, func(t Target) string { return t.Name })
 	if err != nil {

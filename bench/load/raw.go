@@ -6,8 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"time"
-
-	"github.com/tidemark/tidemark/bench/internal/minimal"
 )
 
 // The loops in this file measure the disk: they write and sync like a log, but without one.
@@ -133,5 +131,3 @@ func remove(file *os.File) {
 	_ = file.Close() // the content does not matter
 	_ = os.Remove(file.Name())
 }
-
-func syncData(file *os.File) error { return minimal.SyncData(file) }

@@ -207,8 +207,6 @@ func (p Plan) one(w Workload, r *Running) (res Result, left string, err error) {
 		return res, err.Error(), nil
 	case err != nil:
 		r.Log = nil
-	case isCeiling(r.Log) && w.Goroutines == 0:
-		left = "must know how many goroutines append"
 	case w.Lacks != nil && w.Lacks(r.Log) != "":
 		left = w.Lacks(r.Log)
 	default:

@@ -1,7 +1,7 @@
 // Command groups compares 1,000 raft groups in etcdraft.Groups with the same groups in one Pebble,
 // and in one bbolt. A save is durable, and has one entry of 256 random bytes and a HardState. Each
-// group compacts its log after every 200 entries. Two more tables have ceilings: a minimal store with the
-// API and the format of etcdraft, and a plain log that only appends these bytes.
+// group compacts its log after every 200 entries. A second table has a ceiling: a plain log that only
+// appends these bytes.
 //
 //	go run ./groups -dir /on/the/disk
 //
@@ -26,7 +26,7 @@ const (
 	compactEvery = 200 // entries of a group
 
 	onTidemark, onPebble, onBolt = "etcdraft", "Pebble", "bbolt"
-	onMinimal, onLog             = "minimal", "a plain log"
+	onLog                        = "a plain log"
 )
 
 func main() { compare.Main(tables(1000)...) }
@@ -35,7 +35,6 @@ func tables(groups int) []compare.Table {
 	t := table(groups)
 	return []compare.Table{
 		t,
-		{Unit: t.Unit, Targets: []string{onMinimal, onPebble}, Rows: t.Rows[:2]}, // those with one writer
 		{Unit: t.Unit, Targets: []string{onLog, onPebble}, Rows: t.Rows},
 	}
 }
@@ -77,8 +76,6 @@ func (l load) open(target, dir string) (stepper, error) {
 	switch target {
 	case onLog:
 		return openLog(dir)
-	case onMinimal:
-		return openMinimal(dir, l.groups)
 	case onPebble:
 		return openPebble(dir)
 	case onBolt:
