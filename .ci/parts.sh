@@ -48,7 +48,7 @@ part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter
 part collector "the OpenTelemetry collector's own tests on adapter/otel, and a real collector with 20 kills and with unreadable items" with_collector 'adapter/otel bench/engines/otel bench/engines/internal/baddisk bench/engines/go.mod' "$log adapter/compress"
 part service 'the server at scale ci, with Chromium, real write errors and the obedient operator' service_at_ci 'service docs/cluster' "$below_service cmd"
 part committed '5,000 histories of transactions, backups, restores and forced promotions' committed_records service/cmd/tidemark "$below_service service"
-part simulation 'the cluster with 1,000 seeds, and 3,000 with transactions' simulations service/cluster "$below_service service"
+part simulation 'the cluster with 1,000 seeds, and 3,000 with transactions' simulations service/internal/cluster "$below_service service"
 part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"
 part rig 'each row of the fault rig, at a tenth of its size' 'rig 0.1 1a442383' service/faults "$below_service service"
 part deploy 'the unit, the chart and the Compose file as processes, and updates on the API server of Kubernetes' deployments service/deploy "$below_service service"
@@ -91,9 +91,9 @@ for name in ext4-ordered ext4-writeback ext4-journal ext4-no-journal xfs; do
 	long_part power-$name '500 power cuts' "power_cuts -cuts 500 -powerfs $name" 'fuzz/kill fuzz/internal' "$log"
 done
 for name in ext4 xfs btrfs; do
-	long_part guest-power-$name 'power cuts below the file system: 100 for a log, and 30 for a server' "guest_power_cuts $name" service/deploy/guest "$log service/engine"
+	long_part guest-power-$name 'power cuts below the file system: 100 for a log, and 30 for a server' "guest_power_cuts $name" service/deploy/guest "$log service/internal/engine"
 done
-long_part guest-errors 'failed writes in chosen files of a log and a server, on ext4 and XFS' guest_write_errors service/deploy/guest "$log service/engine"
+long_part guest-errors 'failed writes in chosen files of a log and a server, on ext4 and XFS' guest_write_errors service/deploy/guest "$log service/internal/engine"
 # Together they try more than 100 million inputs.
 for target in OpenDir:13m Rescue:13m RecoverStructured:13m OpScript:13m StreamOps:13m CrashScript:1000000x ReaderTail:1000000x \
 	FrameDecode:20000000x GroupDecode:20000000x SegmentHeader:24000000x Front:20000000x IndexDecode:8000000x Differential:1000000x; do
@@ -109,10 +109,10 @@ long_part tools 'the tests of the benchmarks and of the other unpublished module
 long_part soak 'two hours of load, with kills and full disks' 'go run ./fuzz/soak -for 2h' 'fuzz/soak fuzz/internal' "$log"
 for n in 0 1 2 3 4 5 6 7 8 9; do
 	long_part seeds-$((n + 1)) '10,000 seeds of the cluster' \
-		"go test -C service ./cluster -timeout 0 -v -run ^TestSimulation\$ -sim.first $((n * 10000 + 1)) -sim.seeds 10000" service/cluster "$below_service service"
+		"go test -C service ./internal/cluster -timeout 0 -v -run ^TestSimulation\$ -sim.first $((n * 10000 + 1)) -sim.seeds 10000" service/internal/cluster "$below_service service"
 done
 long_part transactions '50,000 seeds of the cluster with transactions' \
-	"go test -C service ./cluster $long_test -run ^TestTransactions\$" service/cluster "$below_service service"
+	"go test -C service ./internal/cluster $long_test -run ^TestTransactions\$" service/internal/cluster "$below_service service"
 long_part server-advice "the server's advice, after each damage to each file" \
 	"go test -C service ./cmd/tidemark $long_test -run AnOperatorWhoObeys" service "$below_service cmd"
 long_part conformance "over 100,000 requests, compared with Apache Kafka's answers" long_conformance 'service/internal/apache service/internal/kafka' "$below_service service"
@@ -284,14 +284,14 @@ service_at_ci() {
 	need_xfs
 	cd service
 	# shellcheck disable=SC2046
-	TEST_SCALE=ci go test $(go list ./engine ./... ./bench/browser | grep -vxF "$module/service/cluster") -skip '^TestHistoriesShow' -timeout 30m
+	TEST_SCALE=ci go test $(go list ./internal/engine ./... ./bench/browser | grep -vxF "$module/service/internal/cluster") -skip '^TestHistoriesShow' -timeout 30m
 }
 
 committed_records() { go test -C service ./cmd/tidemark -run '^TestHistoriesShow' -scale ci -v -timeout 30m; }
 
 simulations() {
-	go test -C service ./cluster -scale ci -sim.seeds 1000 -skip '^TestTransactions$' -timeout 30m
-	go test -C service ./cluster -sim.seeds 3000 -run '^TestTransactions$' -timeout 30m
+	go test -C service ./internal/cluster -scale ci -sim.seeds 1000 -skip '^TestTransactions$' -timeout 30m
+	go test -C service ./internal/cluster -sim.seeds 3000 -run '^TestTransactions$' -timeout 30m
 }
 
 with_kafka() {

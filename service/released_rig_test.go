@@ -19,10 +19,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/service/client"
-	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/internal/group"
+	"github.com/tidemark/tidemark/service/internal/server"
 	"github.com/tidemark/tidemark/service/internal/servertest"
-	"github.com/tidemark/tidemark/service/server"
 )
 
 // rig runs the servers of one sample, each on the directory of its name.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/testkit/sample"
 	"github.com/tidemark/tidemark/service/client"
-	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/wal/archive"
 )
 

@@ -38,7 +38,7 @@ func TestMutantsOfAllModulesAreFound(t *testing.T) {
 		dirs[path.Dir(m.file)] = true
 	}
 	require.Contains(t, dirs, "fuzz/mutants/patches")
-	for _, pkg := range []string{"service", "service/cluster", "internal/compat", "adapter/etcdraft"} {
+	for _, pkg := range []string{"service", "service/internal/cluster", "internal/compat", "adapter/etcdraft"} {
 		require.Contains(t, dirs, pkg+"/testdata/mutants")
 	}
 }

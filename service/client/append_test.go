@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/service/client"
-	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/entry"
 	"github.com/tidemark/tidemark/service/internal/ports"
 	"github.com/tidemark/tidemark/service/reason"
 )

@@ -10,12 +10,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/client"
-	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/auth"
+	"github.com/tidemark/tidemark/service/internal/engine"
+	"github.com/tidemark/tidemark/service/internal/server"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 	"github.com/tidemark/tidemark/service/reason"
-	"github.com/tidemark/tidemark/service/server"
 )
 
 func TestMain(m *testing.M) {

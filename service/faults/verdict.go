@@ -16,8 +16,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/service/internal/check"
+	"github.com/tidemark/tidemark/service/internal/entry"
 	"github.com/tidemark/tidemark/wal"
 )
 

@@ -10,7 +10,7 @@
 //   - A log writes a queued append after 1 ms, and a mark after 100 ms without appends. It may also
 //     write FRONT 100 ms after it begins a segment. If that would change the result, run the test in
 //     a bubble of testing/synctest.
-//   - The clusters in the tests of service/engine run in fake time, but have no seed. If a test needs
+//   - The clusters in the tests of service/internal/engine run in fake time, but have no seed. If a test needs
 //     a certain leader, or a member that has heard some news, it must wait for that.
 //   - Clusters on real sockets have real timers. If the machine stalls a leader for 500 ms, the test
 //     may meet an election.

@@ -5,8 +5,8 @@ import (
 	"net"
 	"strings"
 
-	"github.com/tidemark/tidemark/service/auth"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/auth"
 	"github.com/tidemark/tidemark/service/internal/reach"
 )
 

@@ -24,8 +24,8 @@ import (
 
 	"github.com/tidemark/tidemark/internal/testkit/need"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
-	"github.com/tidemark/tidemark/service/cluster"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/cluster"
 )
 
 // outside is an address of the test's own network namespace that is not loopback.

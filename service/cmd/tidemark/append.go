@@ -17,7 +17,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/client"
-	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/entry"
 	"github.com/tidemark/tidemark/service/internal/plain"
 	"github.com/tidemark/tidemark/service/reason"
 )

@@ -11,8 +11,8 @@ import (
 
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/client"
-	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/internal/backup"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/archive"
 )

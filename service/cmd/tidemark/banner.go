@@ -13,9 +13,9 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/internal/human"
-	"github.com/tidemark/tidemark/service/auth"
-	"github.com/tidemark/tidemark/service/engine"
-	"github.com/tidemark/tidemark/service/server"
+	"github.com/tidemark/tidemark/service/internal/auth"
+	"github.com/tidemark/tidemark/service/internal/engine"
+	"github.com/tidemark/tidemark/service/internal/server"
 )
 
 const defaultURL = "http://127.0.0.1:8080"

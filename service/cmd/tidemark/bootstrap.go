@@ -3,7 +3,7 @@ package main
 import (
 	"os"
 
-	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/engine"
 )
 
 // Two rules keep a restart from founding a cluster that takes records:

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/entry"
 )
 
 func TestDumpNamesCodecAndCompression(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/entry"
 )
 
 // restoring is one restore, with the runs that it may use.

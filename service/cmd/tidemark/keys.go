@@ -18,7 +18,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/segment"
-	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/internal/mounts"
 	"github.com/tidemark/tidemark/wal"
 )

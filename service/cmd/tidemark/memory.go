@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark/tidemark/service/server"
+	"github.com/tidemark/tidemark/service/internal/server"
 )
 
 // With less room for garbage, the collector would run too often.

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark/tidemark/service/client"
-	"github.com/tidemark/tidemark/service/engine"
-	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/engine"
+	"github.com/tidemark/tidemark/service/internal/entry"
 	"github.com/tidemark/tidemark/service/internal/plain"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 )

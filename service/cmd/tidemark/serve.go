@@ -10,12 +10,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tidemark/tidemark/service/cluster"
-	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/cluster"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	_ "github.com/tidemark/tidemark/service/internal/hangup" // for the time before and after Run
 	"github.com/tidemark/tidemark/service/internal/seeds"
+	"github.com/tidemark/tidemark/service/internal/server"
 	"github.com/tidemark/tidemark/service/internal/sockets"
-	"github.com/tidemark/tidemark/service/server"
 )
 
 type serveCommand struct{ serveFlags }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/service/server"
+	"github.com/tidemark/tidemark/service/internal/server"
 )
 
 func settingsOf(t *testing.T, args ...string) *settings {

@@ -15,8 +15,8 @@ import (
 	predict "github.com/posener/complete"
 	"github.com/willabides/kongplete"
 
-	"github.com/tidemark/tidemark/service/auth"
-	"github.com/tidemark/tidemark/service/auth/devcert"
+	"github.com/tidemark/tidemark/service/internal/auth"
+	"github.com/tidemark/tidemark/service/internal/auth/devcert"
 )
 
 // The files of "certs dev".

@@ -13,7 +13,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/tidemark/tidemark/internal/human"
-	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/internal/auth"
 )
 
 // This file catches input that would be misread without a word.

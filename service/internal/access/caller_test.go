@@ -28,8 +28,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"github.com/tidemark/tidemark/service/auth/devcert"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/auth/devcert"
 	"github.com/tidemark/tidemark/service/reason"
 )
 

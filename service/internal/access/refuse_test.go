@@ -12,7 +12,7 @@ import (
 	health "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"github.com/tidemark/tidemark/service/auth/devcert"
+	"github.com/tidemark/tidemark/service/internal/auth/devcert"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 	"github.com/tidemark/tidemark/service/reason"
 )

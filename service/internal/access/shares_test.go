@@ -15,11 +15,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/tidemark/tidemark/service/auth"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	rpc "github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
+	"github.com/tidemark/tidemark/service/internal/auth"
+	"github.com/tidemark/tidemark/service/internal/server"
 	"github.com/tidemark/tidemark/service/internal/servertest"
-	"github.com/tidemark/tidemark/service/server"
 )
 
 func (s *site) clientTLS() *tls.Config {

@@ -13,8 +13,8 @@ import (
 	_ "google.golang.org/grpc/reflection/grpc_reflection_v1" // for its descriptors
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/tidemark/tidemark/service/auth/devcert"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/auth/devcert"
 	"github.com/tidemark/tidemark/service/internal/plain"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -259,7 +259,7 @@ func TestTheTableHasEachMethodAndRoute(t *testing.T) {
 		}
 	}
 	for _, file := range []string{"http.go", "httpgroups.go"} {
-		source, err := os.ReadFile("../../server/" + file)
+		source, err := os.ReadFile("../server/" + file)
 		require.NoError(t, err)
 		routes := regexp.MustCompile(`s\.route\("(.*?)"`).FindAllStringSubmatch(string(source), -1)
 		require.NotEmpty(t, routes)

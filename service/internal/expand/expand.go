@@ -5,8 +5,8 @@ import (
 	"context"
 	"iter"
 
-	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/entry"
 )
 
 // Lender bounds the memory of expansions. A budget.Booking is one.

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/internal/group/modern"
 	"github.com/tidemark/tidemark/service/internal/group/payload"
 	"github.com/tidemark/tidemark/service/reason"

@@ -20,11 +20,11 @@ import (
 
 	"github.com/tidemark/tidemark/internal/testkit/need"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
-	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/internal/kafka"
+	"github.com/tidemark/tidemark/service/internal/server"
 	"github.com/tidemark/tidemark/service/internal/servertest"
-	"github.com/tidemark/tidemark/service/server"
 )
 
 // trio is a cluster of at least three. startTrio gives it the log "orders".

@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark/tidemark/service/auth"
-	"github.com/tidemark/tidemark/service/auth/devcert"
+	"github.com/tidemark/tidemark/service/internal/auth"
+	"github.com/tidemark/tidemark/service/internal/auth/devcert"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 )
 

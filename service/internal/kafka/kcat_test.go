@@ -16,10 +16,10 @@ import (
 
 	"github.com/tidemark/tidemark/internal/testkit/need"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
-	"github.com/tidemark/tidemark/service/auth"
-	"github.com/tidemark/tidemark/service/auth/devcert"
-	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/auth"
+	"github.com/tidemark/tidemark/service/internal/auth/devcert"
+	"github.com/tidemark/tidemark/service/internal/entry"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 )
 

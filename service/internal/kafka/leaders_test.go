@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/engine"
 )
 
 // LeaderWithoutWaiting returns the leader that Metadata names for partition 0 if the request's time is up.

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/server"
 	"github.com/tidemark/tidemark/service/internal/servertest"
-	"github.com/tidemark/tidemark/service/server"
 )
 
 // heartbeatCounter counts the answers to a client's ConsumerGroupHeartbeat.

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tidemark/tidemark/internal/testkit/sample"
-	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 )
 

@@ -5,9 +5,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/backup"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 	"github.com/tidemark/tidemark/wal/archive"
 	"github.com/tidemark/tidemark/wal/waltest"

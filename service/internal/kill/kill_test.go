@@ -14,11 +14,11 @@ import (
 
 	"github.com/tidemark/tidemark/internal/testkit/child"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
-	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/client"
-	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/auth"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/internal/ports"
-	"github.com/tidemark/tidemark/service/server"
+	"github.com/tidemark/tidemark/service/internal/server"
 )
 
 var rounds = flag.Int("rounds", 0, "how often to kill the server under load; 0 leaves it to -scale")

@@ -3,7 +3,7 @@ package outcome
 import (
 	"sort"
 
-	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/entry"
 )
 
 // A Ledger applies the rule to a stretch of a partition. A marker follows its batches, so that takes two passes: the first

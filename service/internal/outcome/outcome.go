@@ -14,7 +14,7 @@
 // Kafka's Fetch, the other readers, compaction and a restore. Code that has only the entries uses a [Ledger].
 package outcome
 
-import "github.com/tidemark/tidemark/service/entry"
+import "github.com/tidemark/tidemark/service/internal/entry"
 
 // An Outcome says whether the records of a batch count.
 type Outcome int

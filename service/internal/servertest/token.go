@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/internal/auth"
 )
 
 type credential struct{ token, line string }

@@ -21,12 +21,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark/tidemark/service/auth"
-	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/internal/apache"
+	"github.com/tidemark/tidemark/service/internal/auth"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/internal/ports"
+	"github.com/tidemark/tidemark/service/internal/server"
 	"github.com/tidemark/tidemark/service/internal/servertest"
-	"github.com/tidemark/tidemark/service/server"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"net"
 
-	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/internal/auth"
 	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/reason"
 )

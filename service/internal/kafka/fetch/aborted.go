@@ -3,8 +3,8 @@ package fetch
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark/tidemark/service/engine"
-	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/engine"
+	"github.com/tidemark/tidemark/service/internal/entry"
 )
 
 // A consumer with read_committed gets the aborted batches too, and a list of their transactions. It drops the

@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/tidemark/tidemark/service/engine"
-	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/service/internal/budget"
+	"github.com/tidemark/tidemark/service/internal/engine"
+	"github.com/tidemark/tidemark/service/internal/entry"
 	"github.com/tidemark/tidemark/service/internal/expand"
 	"github.com/tidemark/tidemark/service/internal/kafka/wire"
 	"github.com/tidemark/tidemark/service/reason"

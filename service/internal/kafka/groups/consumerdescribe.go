@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/internal/group"
 	"github.com/tidemark/tidemark/service/internal/group/assign"
 	"github.com/tidemark/tidemark/service/internal/group/modern"

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tidemark/tidemark/service/auth"
-	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/auth"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/reason"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/internal/kafka/lookup"
 )
 

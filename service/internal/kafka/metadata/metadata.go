@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/internal/kafka/caller"
 	"github.com/tidemark/tidemark/service/internal/kafka/lookup"
 	"github.com/tidemark/tidemark/service/internal/kafka/topics"

@@ -3,7 +3,7 @@ package metadata
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/internal/auth"
 )
 
 // describeOperations come with any right to a log, and with any connection to the server.

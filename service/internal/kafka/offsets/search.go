@@ -4,8 +4,8 @@ import (
 	"context"
 	"iter"
 
-	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/internal/expand"
 	"github.com/tidemark/tidemark/service/reason"
 )

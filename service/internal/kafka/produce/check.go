@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark/tidemark/service/engine"
-	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/service/internal/budget"
+	"github.com/tidemark/tidemark/service/internal/engine"
+	"github.com/tidemark/tidemark/service/internal/entry"
 	"github.com/tidemark/tidemark/service/internal/kafka/replication"
 	"github.com/tidemark/tidemark/service/internal/kafka/settings"
 	"github.com/tidemark/tidemark/service/internal/kafka/wire"

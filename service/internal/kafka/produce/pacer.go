@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/engine"
 )
 
 const (

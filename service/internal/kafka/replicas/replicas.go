@@ -2,7 +2,7 @@
 package replicas
 
 import (
-	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/internal/kafka/caller"
 	"github.com/tidemark/tidemark/service/internal/kafka/lookup"
 	"github.com/tidemark/tidemark/service/internal/kafka/wire"

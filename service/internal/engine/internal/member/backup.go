@@ -1,0 +1,35 @@
+package member
+
+import (
+	"context"
+	"fmt"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/engine/internal/export"
+	"github.com/tidemark/tidemark/service/internal/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/internal/engine/internal/replica"
+)
+
+// HolderOf implements export.Members.
+func (m *Member) HolderOf(p partition.Managed) uint64 {
+	if r := replica.RemoteOf(p); r != nil {
+		return r.Holder().GetId()
+	}
+	return 0
+}
+
+// AskToCopy implements export.Members.
+func (m *Member) AskToCopy(ctx context.Context, holder uint64, share *pb.BackupShare) (*pb.BackupShare, error) {
+	response, err := m.Peers.Call(ctx, holder, &pb.PeerRequest{Request: &pb.PeerRequest_Backup{Backup: share}})
+	if err != nil {
+		return nil, fmt.Errorf("member %s: %w", m.Peers.Peer(holder).GetName(), err)
+	}
+	return response.Backup, nil
+}
+
+func (m *Member) answerBackup(share *pb.BackupShare) (*pb.BackupShare, error) {
+	if err := m.Barrier(m.Life); err != nil { // it must know the logs of the caller
+		return nil, err
+	}
+	return export.Answer(m.Life, m.set, share)
+}

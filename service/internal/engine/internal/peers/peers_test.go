@@ -1,0 +1,166 @@
+package peers
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.etcd.io/raft/v3/raftpb"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
+	"github.com/tidemark/tidemark/service/internal/engine/raft"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// bench is the table of one of the members a, b and c, with the ids 1 to 3.
+type bench struct {
+	*Table
+	sent      sent
+	delivered int
+}
+
+// sent is a network that keeps the last packet to each address.
+type sent map[string]Packet
+
+func (s sent) Send(to *pb.Peer, p Packet) { s[to.PeerAddress] = p }
+
+func (sent) Call(context.Context, *pb.Peer, *pb.PeerRequest) (*pb.PeerResponse, error) {
+	return nil, io.EOF
+}
+
+func listed(id uint64) *pb.Peer {
+	name := string(rune('a' + id - 1))
+	return &pb.Peer{Id: id, Name: name, ServerId: "data of " + name, PeerAddress: name}
+}
+
+func newBench(t *testing.T, id uint64, o Options) *bench {
+	self, b := listed(id), &bench{sent: sent{}}
+	dir := storage.New(storage.Options{Name: self.Name, Memory: 1 << 20, Logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, dir.SaveIdentity(storage.Identity{Name: self.Name, ServerID: self.ServerId, ClusterID: "cluster", MemberID: id}))
+	o.Network, o.PeerAddress = b.sent, self.PeerAddress
+	b.Table = New(t.Context(), dir, o, func(messages []raft.Message) { b.delivered += len(messages) })
+	b.SetRoster(&pb.Roster{Members: []*pb.Peer{listed(1), listed(2), listed(3)}, Promoted: 1})
+	return b
+}
+
+// hears passes the table a packet with one message. change may be nil.
+func (b *bench) hears(from uint64, change func(*pb.Hello)) error {
+	h := &pb.Hello{ClusterId: "cluster", From: listed(from), ToId: b.Self().Id, ToName: b.Self().Name, ToServerId: b.Self().ServerId}
+	if change != nil {
+		change(h)
+	}
+	return b.Receive(Packet{Hello: h, Messages: []raft.Message{{Message: new(raftpb.Message)}}})
+}
+
+func (b *bench) pass(ticks int) (p raft.Policy) {
+	for range ticks {
+		_, p = b.Tick(nil)
+	}
+	return p
+}
+
+func TestAMemberIsLiveForASecondAfterItsLastPacket(t *testing.T) {
+	b := newBench(t, 2, Options{})
+	require.NoError(t, b.hears(3, nil))
+	require.Equal(t, []uint64{2, 3}, b.pass(int(time.Second/TickEvery)).Live)
+	require.Equal(t, []uint64{2}, b.pass(1).Live)
+}
+
+func TestOnlyAnAdmittedPacketReachesRaft(t *testing.T) {
+	for name, c := range map[string]struct {
+		change  func(*pb.Hello)
+		verdict error
+	}{
+		"another cluster":       {func(h *pb.Hello) { h.ClusterId = "other" }, nil},
+		"another receiver":      {func(h *pb.Hello) { h.ToId = 3 }, nil},
+		"a sender with no data": {func(h *pb.Hello) { h.From.ServerId = "empty" }, nil},
+		"a newer takeover":      {func(h *pb.Hello) { h.Takeover = &pb.Takeover{Incarnation: 1} }, ErrInvited},
+	} {
+		b := newBench(t, 2, Options{})
+		require.Equal(t, c.verdict, b.hears(1, c.change), name)
+		require.Zero(t, b.delivered, name)
+		require.Equal(t, []uint64{2}, b.Live(), name)
+	}
+	b := newBench(t, 2, Options{})
+	for _, offline := range []bool{true, false} {
+		b.SetOffline(offline)
+		require.NoError(t, b.hears(1, nil))
+	}
+	require.Equal(t, 1, b.delivered)
+}
+
+func TestRefusalOfAHelloNamesTheFlagToCheck(t *testing.T) {
+	for name, want := range map[string]string{"b": "check --data", "c": "check --name and --peer-listen"} {
+		hello := &pb.Hello{ClusterId: "cluster", From: &pb.Peer{Id: 1}, ToId: 2, ToName: name, ToServerId: "another"}
+		require.ErrorContains(t, newBench(t, 2, Options{}).Admit(hello), want)
+	}
+}
+
+func TestARemovedMemberStopsOnlyAfterTheLastHeartbeat(t *testing.T) {
+	b, removed := newBench(t, 2, Options{}), func(h *pb.Hello) { h.Removed = true }
+	b.pass(leaveTicks)
+	require.NoError(t, b.hears(1, removed), "its groups may have slept")
+	b.pass(leaveTicks - 1)
+	require.NoError(t, b.hears(1, removed))
+	b.pass(1)
+	require.ErrorIs(t, b.hears(1, removed), ErrRemoved)
+}
+
+func TestManualElectionsNeedThePromotedMember(t *testing.T) {
+	b := newBench(t, 2, Options{Manual: true})
+	require.NoError(t, b.hears(3, nil))
+	require.False(t, b.pass(1).Campaign)
+	require.NoError(t, b.hears(1, nil))
+	require.True(t, b.pass(claimTicks).Campaign)
+	require.False(t, b.pass(1).Campaign)
+}
+
+func TestAThirdMemberPassesOnANewAddress(t *testing.T) {
+	b, moved := newBench(t, 2, Options{}), listed(3)
+	moved.PeerAddress = "elsewhere"
+	require.NoError(t, b.hears(1, func(h *pb.Hello) { h.Moved = []*pb.Peer{moved} }))
+	b.Ping(nil)
+	require.ElementsMatch(t, []string{"a", "elsewhere"}, slices.Collect(maps.Keys(b.sent)))
+	require.Equal(t, []uint64{1, 2}, b.Live(), "only its own hello makes it live")
+}
+
+func TestNewPartitionsMustFitTheWeakestMember(t *testing.T) {
+	b, c := newBench(t, 2, Options{}), &pb.LogCommand{Log: "x", Config: new(pb.LogConfig)}
+	require.NoError(t, b.hears(3, func(h *pb.Hello) { h.Room = &pb.Room{Descriptors: 1024, NewPartitions: 5} }))
+	require.NoError(t, b.CheckFit(c, 5, 5))
+	require.Equal(t, reason.NoSpace, reason.Of(b.CheckFit(c, 6, 6)))
+	require.ErrorContains(t, b.CheckFit(c, 1, 1000), "member c has file descriptors")
+}
+
+func TestMemberThatIsCatchingUpDismissesNoOther(t *testing.T) {
+	m := newBench(t, 3, Options{})
+	seated := func(leader uint64, voters ...uint64) []raft.Standing {
+		return []raft.Standing{{Leadership: raft.Leadership{Leader: leader}, Seats: &pb.Seats{Voters: voters}}}
+	}
+	require.True(t, m.HasLeft(2, seated(1, 1, 3)))
+	require.False(t, m.HasLeft(2, seated(1, 1, 2, 3)))
+	require.False(t, m.HasLeft(2, seated(1, 1)), "these are the seats of the founding")
+	require.False(t, m.HasLeft(2, seated(2, 1, 3)), "it leads, so these seats are old")
+}
+
+func TestManyPartitionsNeedAllMembersUpgraded(t *testing.T) {
+	b := newBench(t, 1, Options{})
+	log := &pb.LogCommand{Log: "a", Config: new(pb.LogConfig)}
+	other := newBench(t, 2, Options{})
+	other.Ping(nil)
+	require.NoError(t, b.Receive(other.sent["a"]))
+	require.NoError(t, b.CheckFit(log, 1, 1000))
+	require.ErrorContains(t, b.CheckFit(log, 1, 1001), "has not answered")
+	require.NoError(t, b.CheckFit(log, 1, 1002), "the silent member has agreed before")
+
+	require.NoError(t, b.hears(3, func(*pb.Hello) {}))
+	require.ErrorContains(t, b.CheckFit(log, 1, 1002), "older version")
+	require.NoError(t, b.hears(3, func(h *pb.Hello) { h.ManyPartitions = true }))
+	require.NoError(t, b.CheckFit(log, 1, 1001))
+}

@@ -1,0 +1,41 @@
+package restore
+
+import "github.com/tidemark/tidemark/service/internal/engine/internal/storage"
+
+// This file leaves the empty partitions of wide logs without files, so that a restore fits on a disk like that of its source.
+
+// isSourceRaised reports whether the backup proves that its server had the format for partitions without files. Otherwise
+// all partitions get files, and the releases that could open the source can open its copy too.
+func (r *restoring) isSourceRaised() bool {
+	return r.point.Raised || r.catalog.Transactors != nil || r.catalog.Roster.GetLevel() > 0
+}
+
+// staysFileless reports whether the partition needs no files so far.
+func (t *target) staysFileless() bool { return t.mayBeFileless && t.wal == nil && t.next == 0 }
+
+// begin makes the files, unless the partition may turn out to be empty.
+func (t *target) begin() error {
+	if t.staysFileless() && t.at.GetNext() == 0 {
+		return nil
+	}
+	return t.open()
+}
+
+// listFileless durably lists the finished partitions that have no files.
+func (r *restoring) listFileless() error {
+	byLog := map[uint64][]int{}
+	for key, t := range r.targets {
+		if t.staysFileless() {
+			byLog[key.Log] = append(byLog[key.Log], int(key.N))
+		}
+	}
+	for _, c := range r.catalog.Logs {
+		if len(byLog[c.LogId]) == 0 {
+			continue
+		}
+		if err := r.dir.Fileless(c.LogId).Add(byLog[c.LogId]); err != nil {
+			return storage.Translate(storage.PartitionName(c, 0), err)
+		}
+	}
+	return nil
+}

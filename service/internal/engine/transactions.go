@@ -1,0 +1,72 @@
+package engine
+
+import (
+	"context"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/rosters"
+	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/transactors"
+	"github.com/tidemark/tidemark/service/internal/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/internal/engine/internal/transact"
+)
+
+// The methods and fields of these types are documented where they are declared.
+type (
+	Transactions         = transact.Coordinator // runs the transactions of Kafka's producers
+	TransactionProducer  = transactors.Producer // a transactional id with its producer
+	TransactionStart     = transactors.Start    // asks for a new producer
+	TransactionEnd       = transactors.End      // asks for a commit or an abort
+	TransactionOffsets   = transact.Offsets     // offsets of a group that a transaction commits
+	TransactionPartition = transact.Partition   // a partition that a transaction writes
+	TransactionRefusal   = transactors.Refusal  // names the rule that has refused a request
+
+	CommittedCursor = partition.CommittedCursor // see [Committed]
+)
+
+// The refusals.
+const (
+	TransactionUnknownProducer = transactors.UnknownProducer
+	TransactionFenced          = transactors.Fenced
+	TransactionWrongState      = transactors.WrongState
+	TransactionNotAdded        = transactors.NotAdded
+	TransactionBadTimeout      = transactors.BadTimeout
+	TransactionEnding          = transactors.Ending
+	TransactionBehind          = transactors.Behind
+)
+
+// The limits of transactions.
+const (
+	MaxTransactionTimeout = transactors.MaxTimeout
+	TransactionalIDLife   = transactors.Life // after its last use
+)
+
+// TransactionsOf returns the transactions of an engine. With the first transactional id, older versions refuse its
+// directory, and its cluster takes no older member. While it has one, the reason is Unsupported.
+func TransactionsOf(e *Engine) *Transactions { return e.transactions }
+
+// TransactionRefusalOf returns the refusal in an error of [Transactions], or 0.
+func TransactionRefusalOf(err error) TransactionRefusal { return transactors.RefusalOf(err) }
+
+// CheckTransactionalID returns an error with the reason Invalid unless name may be a transactional id.
+func CheckTransactionalID(name string) error { return transactors.CheckName(name) }
+
+// TransactionState returns Kafka's name for the state of a transactional id, such as "Ongoing".
+func TransactionState(t *pb.Transactor) string { return transactors.StateOf(t) }
+
+// Committed turns a cursor from [Partition].Cursor into one for committed records. It ends at the first
+// record of an open transaction, and tells which batches are aborted. Skip those.
+func Committed(c Cursor) CommittedCursor { return partition.Committed(c) }
+
+func (e *Engine) newTransactions(life context.Context) *Transactions {
+	return transact.New(life, transact.Config{
+		Logs:     e.logs,
+		Queue:    e.queue,
+		Leader:   e.mode.Coordinator,
+		Confirm:  func(ctx context.Context) error { return GroupBarrier(ctx, e) },
+		UseLevel: func() error { return e.useLevel(rosters.Transactions) },
+		Call: func(ctx context.Context, member uint64, call *pb.TransactionCall) (*pb.TransactionAnswer, error) {
+			response, err := e.member.Peers.Call(ctx, member, &pb.PeerRequest{Request: &pb.PeerRequest_Transaction{Transaction: call}})
+			return response.GetTransaction(), err
+		},
+	})
+}
