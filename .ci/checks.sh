@@ -23,8 +23,8 @@ $unformatted"
 check_generated_code() {
 	need protoc protobuf-compiler libprotobuf-dev
 	service/proto/generate.sh
-	[ -z "$(git status --porcelain service/gen)" ] || fail "service/proto/generate.sh changes:
-$(git status --short service/gen)"
+	[ -z "$(git status --porcelain service/gen service/internal/gen)" ] || fail "service/proto/generate.sh changes:
+$(git status --short service/gen service/internal/gen)"
 }
 
 # lint DIR runs go vet and staticcheck on a module, for this system.

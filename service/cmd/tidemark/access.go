@@ -5,8 +5,8 @@ import (
 	"net"
 	"strings"
 
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/auth"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/internal/reach"
 )
 
@@ -67,9 +67,9 @@ func (s *settings) loadGuards() (err error) {
 // clientAccess tells the other members whom this one lets in.
 type clientAccess struct{ *settings }
 
-func (c clientAccess) Access() *pb.Access {
+func (c clientAccess) Access() *peerpb.Access {
 	digests := c.server.Guard.Digests()
-	return &pb.Access{
+	return &peerpb.Access{
 		Tokens: digests.Tokens, ClientCas: digests.ClientCAs, Acl: digests.ACL, HasAcl: c.auth.ACLFile != "",
 		AllowAnonymous: c.server.AllowAnonymous, KafkaAllowAnonymous: c.server.KafkaAllowAnonymous,
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/cluster"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // outside is an address of the test's own network namespace that is not loopback.
@@ -196,7 +197,7 @@ func answersAsToAMember(t *testing.T, address string) bool {
 	defer network.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	identify := &pb.PeerRequest{Request: &pb.PeerRequest_Identify{Identify: new(pb.Identify)}}
+	identify := &peerpb.PeerRequest{Request: &peerpb.PeerRequest_Identify{Identify: new(peerpb.Identify)}}
 	response, _ := network.Call(ctx, &pb.Peer{Name: "a", PeerAddress: address}, identify)
 	return response.GetIdentify() != nil
 }

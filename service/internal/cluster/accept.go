@@ -12,8 +12,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 func (t *Transport) accept(m Member) {
@@ -97,8 +97,8 @@ func (t *Transport) serve(raw net.Conn, m Member) error {
 	return t.receive(conn, hello, m)
 }
 
-func (t *Transport) parseHello(conn net.Conn, body []byte) (*pb.Hello, error) {
-	hello := new(pb.Hello)
+func (t *Transport) parseHello(conn net.Conn, body []byte) (*peerpb.Hello, error) {
+	hello := new(peerpb.Hello)
 	if err := proto.Unmarshal(body, hello); err != nil {
 		return nil, fmt.Errorf("%w: %w", errMalformed, err)
 	} else if hello.From == nil {
@@ -116,7 +116,7 @@ func (t *Transport) pulse(ctx context.Context, conn net.Conn, name string) {
 	}
 }
 
-func (t *Transport) receive(conn net.Conn, hello *pb.Hello, m Member) error {
+func (t *Transport) receive(conn net.Conn, hello *peerpb.Hello, m Member) error {
 	frames := frameReader{from: bufio.NewReaderSize(conn, 64<<10)}
 	arriving := unfinished{pieces: map[uint64][][]byte{}}
 	for {
@@ -145,8 +145,8 @@ func (t *Transport) receive(conn net.Conn, hello *pb.Hello, m Member) error {
 	}
 }
 
-func (t *Transport) parseRequest(conn net.Conn, body []byte) (*pb.PeerRequest, error) {
-	req := new(pb.PeerRequest)
+func (t *Transport) parseRequest(conn net.Conn, body []byte) (*peerpb.PeerRequest, error) {
+	req := new(peerpb.PeerRequest)
 	if err := proto.Unmarshal(body, req); err != nil {
 		return nil, fmt.Errorf("%w: %w", errMalformed, err)
 	}
@@ -156,7 +156,7 @@ func (t *Transport) parseRequest(conn net.Conn, body []byte) (*pb.PeerRequest, e
 	return req, t.verify(conn, req.Hello.GetFrom().GetName())
 }
 
-func (t *Transport) answer(ctx context.Context, conn net.Conn, req *pb.PeerRequest, m Member) error {
+func (t *Transport) answer(ctx context.Context, conn net.Conn, req *peerpb.PeerRequest, m Member) error {
 	select {
 	case t.calls <- struct{}{}:
 		defer func() { <-t.calls }()
@@ -166,7 +166,7 @@ func (t *Transport) answer(ctx context.Context, conn net.Conn, req *pb.PeerReque
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	defer closeWith(ctx, conn)()
-	frame, err := appendFrame(nil, kindResponse, cmp.Or(m.Answer(ctx, req), new(pb.PeerResponse)))
+	frame, err := appendFrame(nil, kindResponse, cmp.Or(m.Answer(ctx, req), new(peerpb.PeerResponse)))
 	if err == nil {
 		_, err = conn.Write(frame)
 	}

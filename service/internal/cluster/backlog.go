@@ -6,8 +6,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // A full backlog still takes quietBytes of each flow, in a reserve.
@@ -29,8 +29,8 @@ const maxPassing = 300 << 10
 // group goes first. Such messages get at most half of the bytes, and none starves. The loaded groups keep
 // the order of their turns in the engine. It is the same on all links, so no follower falls behind another.
 type backlog struct {
-	hello *pb.Hello // the newest one; it holds for all messages
-	held  int       // bytes of memory
+	hello *peerpb.Hello // the newest one; it holds for all messages
+	held  int           // bytes of memory
 
 	byAge   []*waiter // begins with one that waits; later ones may have left
 	byRank  rankHeap  // the first waiter of each flow
@@ -76,7 +76,7 @@ func (b *backlog) isEmpty() bool { return len(b.byAge) == 0 }
 
 // accepts reports whether the waiting messages may travel under a hello. The receiver must not take a
 // message from before a forced promotion for a later one.
-func (b *backlog) accepts(h *pb.Hello) bool {
+func (b *backlog) accepts(h *peerpb.Hello) bool {
 	old := b.hello
 	return b.isEmpty() || h == old || h.ClusterId == old.ClusterId && h.From.GetId() == old.From.GetId() &&
 		h.ToId == old.ToId && h.ToServerId == old.ToServerId && proto.Equal(h.Takeover, old.Takeover)

@@ -12,8 +12,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // The kinds of frames.
@@ -108,7 +108,7 @@ type packetWriter struct {
 	to   io.Writer
 	lane lane // it skips the messages of the other one
 
-	hello  *pb.Hello // the last one written
+	hello  *peerpb.Hello // the last one written
 	buffer []byte
 	sealed int // the bytes of buffer from here on are a packet frame that still grows
 }
@@ -137,7 +137,7 @@ func (w *packetWriter) addPackets(packets []engine.Packet) error {
 	return nil
 }
 
-func (w *packetWriter) addHello(hello *pb.Hello) error {
+func (w *packetWriter) addHello(hello *peerpb.Hello) error {
 	if hello == w.hello {
 		return nil
 	}

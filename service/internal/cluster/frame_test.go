@@ -13,6 +13,7 @@ import (
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 func fullMessage() engine.Message {
@@ -28,9 +29,9 @@ func fullMessage() engine.Message {
 	}}
 }
 
-func helloFrom(name string) *pb.Hello { return &pb.Hello{From: &pb.Peer{Name: name}} }
+func helloFrom(name string) *peerpb.Hello { return &peerpb.Hello{From: &pb.Peer{Name: name}} }
 
-func packetOf(hello *pb.Hello, messages ...engine.Message) engine.Packet {
+func packetOf(hello *peerpb.Hello, messages ...engine.Message) engine.Packet {
 	return engine.Packet{Hello: hello, Messages: messages}
 }
 
@@ -126,7 +127,7 @@ func TestHelloHasRoomForAForkOfEachPartition(t *testing.T) {
 	hello.Takeover = &pb.Takeover{Forks: slices.Repeat([]*pb.Fork{fork}, engine.MaxPartitionLimit+1)} // and of the meta log
 	_, _, err := decodePackets(bytes.Join(encodePackets(t, packetOf(hello)), nil))
 	require.NoError(t, err)
-	_, err = appendFrame(nil, kindRequest, &pb.PeerRequest{Hello: hello})
+	_, err = appendFrame(nil, kindRequest, &peerpb.PeerRequest{Hello: hello})
 	require.NoError(t, err)
 }
 

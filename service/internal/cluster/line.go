@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // maxCallsOnLine is the number of calls that an acceptor answers at one time on one line. Further ones wait.
@@ -32,7 +33,7 @@ type line struct {
 		sync.Mutex
 		lastCall uint64
 		answers  uint64 // so far
-		waiting  map[uint64]chan *pb.PeerResponse
+		waiting  map[uint64]chan *peerpb.PeerResponse
 	}
 }
 
@@ -46,7 +47,7 @@ func (t *Transport) lineTo(to *pb.Peer) *line {
 	}
 	l := &line{ready: make(chan struct{})}
 	l.life, l.end = context.WithCancelCause(t.ctx)
-	l.mu.waiting = map[uint64]chan *pb.PeerResponse{}
+	l.mu.waiting = map[uint64]chan *peerpb.PeerResponse{}
 	if t.ctx.Err() != nil {
 		return l
 	}
@@ -80,7 +81,7 @@ func (t *Transport) runLine(l *line, r route) error {
 		if err != nil {
 			return fmt.Errorf("no answer, see the log of that server: %w", err)
 		}
-		res := new(pb.PeerResponse)
+		res := new(peerpb.PeerResponse)
 		if err := proto.Unmarshal(body, res); err != nil {
 			return err
 		}
@@ -88,7 +89,7 @@ func (t *Transport) runLine(l *line, r route) error {
 	}
 }
 
-func (l *line) deliver(res *pb.PeerResponse) {
+func (l *line) deliver(res *peerpb.PeerResponse) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.answers++
@@ -98,7 +99,7 @@ func (l *line) deliver(res *pb.PeerResponse) {
 	}
 }
 
-func (l *line) call(ctx context.Context, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (l *line) call(ctx context.Context, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	select {
 	case <-l.ready:
 	case <-l.life.Done():
@@ -106,14 +107,14 @@ func (l *line) call(ctx context.Context, req *pb.PeerRequest) (*pb.PeerResponse,
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	response := make(chan *pb.PeerResponse, 1)
+	response := make(chan *peerpb.PeerResponse, 1)
 	l.mu.Lock()
 	l.mu.lastCall++
 	number, answersBefore := l.mu.lastCall, l.mu.answers
 	l.mu.waiting[number] = response
 	l.mu.Unlock()
 
-	numbered := &pb.PeerRequest{Hello: req.Hello, Request: req.Request, Call: number}
+	numbered := &peerpb.PeerRequest{Hello: req.Hello, Request: req.Request, Call: number}
 	if err := writeFrame(l.conn, kindRequest, numbered); err != nil {
 		l.end(err)
 	}
@@ -146,7 +147,7 @@ func writeFrame(conn net.Conn, kind byte, m proto.Message) error {
 }
 
 // answerLine is the acceptor's half of a line. It answers the calls concurrently, from req on.
-func (t *Transport) answerLine(ctx context.Context, conn net.Conn, req *pb.PeerRequest, m Member) error {
+func (t *Transport) answerLine(ctx context.Context, conn net.Conn, req *peerpb.PeerRequest, m Member) error {
 	frames := frameReader{from: bufio.NewReader(conn)}
 	running := make(chan struct{}, maxCallsOnLine)
 	for {
@@ -154,7 +155,7 @@ func (t *Transport) answerLine(ctx context.Context, conn net.Conn, req *pb.PeerR
 		running <- struct{}{}
 		t.working.Go(func() {
 			defer func() { <-running }()
-			res := cmp.Or(m.Answer(ctx, call), new(pb.PeerResponse))
+			res := cmp.Or(m.Answer(ctx, call), new(peerpb.PeerResponse))
 			res.Call = call.Call
 			if err := writeFrame(conn, kindResponse, res); err != nil {
 				conn.Close()

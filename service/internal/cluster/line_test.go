@@ -12,13 +12,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 func (s *station) callOnLine(to *station) error {
 	ctx, cancel := context.WithTimeout(s.ctx, 5*time.Second) // well below the time after which a line is idle
 	defer cancel()
-	_, err := s.Call(ctx, to.peer, &pb.PeerRequest{Request: &pb.PeerRequest_Transaction{Transaction: new(pb.TransactionCall)}})
+	_, err := s.Call(ctx, to.peer, &peerpb.PeerRequest{Request: &peerpb.PeerRequest_Transaction{Transaction: new(peerpb.TransactionCall)}})
 	return err
 }
 

@@ -10,6 +10,7 @@ import (
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // Send implements engine.Network.
@@ -95,8 +96,8 @@ func (s *sim) deliver(to *simServer, packet engine.Packet) {
 }
 
 // Call implements engine.Network.
-func (p *process) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
-	s, answer := p.sim, make(chan *pb.PeerResponse, 1)
+func (p *process) Call(ctx context.Context, to *pb.Peer, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
+	s, answer := p.sim, make(chan *peerpb.PeerResponse, 1)
 	s.post(p, to.PeerAddress, func() {
 		s.spawn(func(a *actor) { answer <- a.carry(p, s.at(to.PeerAddress), req) })
 	})
@@ -113,7 +114,7 @@ func (p *process) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*
 }
 
 // carry takes a call to a server, and returns the answer. It returns nil if either gets lost.
-func (a *actor) carry(from *process, to *simServer, req *pb.PeerRequest) *pb.PeerResponse {
+func (a *actor) carry(from *process, to *simServer, req *peerpb.PeerRequest) *peerpb.PeerResponse {
 	if a.sleep(a.delay()); to == nil {
 		return nil
 	}
@@ -121,7 +122,7 @@ func (a *actor) carry(from *process, to *simServer, req *pb.PeerRequest) *pb.Pee
 	if from.ended() || !p.running() || p.paused() || a.isCut(from.simServer, to) {
 		return nil
 	}
-	var response *pb.PeerResponse
+	var response *peerpb.PeerResponse
 	err := a.call(p, 5*time.Second, func(ctx context.Context) error {
 		response = p.engine.Answer(ctx, req)
 		return nil

@@ -14,6 +14,7 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/auth"
 	"github.com/tidemark/tidemark/service/internal/engine"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/internal/sockets"
 )
 
@@ -44,7 +45,7 @@ type Config struct {
 // Member is the receiving side of an [engine.Engine].
 type Member interface {
 	Receive(engine.Packet)
-	Answer(context.Context, *pb.PeerRequest) *pb.PeerResponse
+	Answer(context.Context, *peerpb.PeerRequest) *peerpb.PeerResponse
 }
 
 // Transport connects one member with the others. It is safe for concurrent use.
@@ -140,7 +141,7 @@ func (t *Transport) Queued(to *pb.Peer) int {
 
 // Call returns the answer of the server with that name and peer address. It dials once, and waits
 // for a minute at most.
-func (t *Transport) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (t *Transport) Call(ctx context.Context, to *pb.Peer, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
@@ -151,7 +152,7 @@ func (t *Transport) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) 
 	return res, nil
 }
 
-func (t *Transport) call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (t *Transport) call(ctx context.Context, to *pb.Peer, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	if req.GetTransaction() != nil {
 		return t.lineTo(to).call(ctx, req)
 	}
@@ -175,7 +176,7 @@ func (t *Transport) call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) 
 	if err != nil {
 		return nil, fmt.Errorf("no answer, see the log of that server: %w", err)
 	}
-	res := new(pb.PeerResponse)
+	res := new(peerpb.PeerResponse)
 	return res, proto.Unmarshal(body, res)
 }
 

@@ -25,13 +25,14 @@ import (
 	"github.com/tidemark/tidemark/service/internal/auth"
 	"github.com/tidemark/tidemark/service/internal/auth/devcert"
 	"github.com/tidemark/tidemark/service/internal/engine"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // station is a transport with a member that passes its packets to the test.
 type station struct {
 	*Transport
 	peer    *pb.Peer
-	hello   *pb.Hello
+	hello   *peerpb.Hello
 	packets chan engine.Packet
 	answer  func(context.Context) // if set, Answer calls it
 
@@ -60,11 +61,11 @@ func (s *station) Receive(p engine.Packet) {
 	}
 }
 
-func (s *station) Answer(ctx context.Context, _ *pb.PeerRequest) *pb.PeerResponse {
+func (s *station) Answer(ctx context.Context, _ *peerpb.PeerRequest) *peerpb.PeerResponse {
 	if s.answer != nil {
 		s.answer(ctx)
 	}
-	return &pb.PeerResponse{Identify: &pb.Identify{Peer: s.peer}}
+	return &peerpb.PeerResponse{Identify: &peerpb.Identify{Peer: s.peer}}
 }
 
 func (s *station) Write(line []byte) (int, error) {
@@ -80,7 +81,7 @@ func (s *station) logged(text string) int {
 }
 
 func (s *station) identify(to *pb.Peer) error {
-	_, err := s.Call(s.ctx, to, &pb.PeerRequest{Request: &pb.PeerRequest_Identify{Identify: new(pb.Identify)}})
+	_, err := s.Call(s.ctx, to, &peerpb.PeerRequest{Request: &peerpb.PeerRequest_Identify{Identify: new(peerpb.Identify)}})
 	return err
 }
 
@@ -346,13 +347,13 @@ func TestTLSBindsEachSideToItsName(t *testing.T) {
 	require.True(t, a.pingUntil(b, time.Minute))
 
 	require.ErrorContains(t, a.identify(&pb.Peer{Name: "c", PeerAddress: b.peer.PeerAddress}), "valid for b, not c")
-	for _, hello := range []*pb.Hello{nil, helloFrom("c")} {
-		_, err := a.Call(t.Context(), b.peer, &pb.PeerRequest{Hello: hello, Request: &pb.PeerRequest_Report{}})
+	for _, hello := range []*peerpb.Hello{nil, helloFrom("c")} {
+		_, err := a.Call(t.Context(), b.peer, &peerpb.PeerRequest{Hello: hello, Request: &peerpb.PeerRequest_Report{}})
 		require.ErrorContains(t, err, "no answer")
 	}
 
 	// An impostor is refused in its first hello, and in a later one.
-	for _, hellos := range [][]*pb.Hello{{helloFrom("c")}, {a.hello, helloFrom("c")}} {
+	for _, hellos := range [][]*peerpb.Hello{{helloFrom("c")}, {a.hello, helloFrom("c")}} {
 		victim := startTLSStation(t, t.TempDir(), ca, "v")
 		for i, hello := range hellos {
 			if a.Send(victim.peer, packetOf(hello)); i < len(hellos)-1 {

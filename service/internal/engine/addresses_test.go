@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -34,7 +35,7 @@ func (r rewired) Send(to *pb.Peer, p Packet) {
 	}
 }
 
-func (r rewired) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (r rewired) Call(ctx context.Context, to *pb.Peer, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	if to = r.resolve(to); to == nil {
 		return nil, errors.New("no route")
 	}

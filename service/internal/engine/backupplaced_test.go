@@ -12,16 +12,17 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/export"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/logset"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 // tapped is a network that lets a test see and change the answers to the calls for a backup.
 type tapped struct {
 	Network
-	tap func(*pb.PeerResponse) error
+	tap func(*peerpb.PeerResponse) error
 }
 
-func (n tapped) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (n tapped) Call(ctx context.Context, to *pb.Peer, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	response, err := n.Network.Call(ctx, to, req)
 	if err == nil && req.GetBackup() != nil {
 		err = n.tap(response)
@@ -29,7 +30,7 @@ func (n tapped) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb
 	return response, err
 }
 
-func (n *node) tapBackup(tap func(*pb.PeerResponse) error) {
+func (n *node) tapBackup(tap func(*peerpb.PeerResponse) error) {
 	require.NoError(n.t, n.stop())
 	n.options.Cluster.Network = tapped{n.options.Cluster.Network, tap}
 	n.start()
@@ -105,7 +106,7 @@ func TestABackupOfIdlePartitionsNeedsFewCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t).grow(3, factor(150, 1))
 		a, calls := f.nodes[0], 0
-		a.tapBackup(func(*pb.PeerResponse) error { calls++; return nil })
+		a.tapBackup(func(*peerpb.PeerResponse) error { calls++; return nil })
 		v := vaultOf(a.rig)
 		v.run()
 		calls = 0
@@ -148,14 +149,14 @@ func TestABackupGoesOnWhileItsPartitionMovesAndIsRepaired(t *testing.T) {
 }
 
 func TestAHolderThatFailsMakesThePointIncomplete(t *testing.T) {
-	for name, fail := range map[string]func(*pb.PeerResponse) error{
-		"lost answer":  func(*pb.PeerResponse) error { return errors.New("reset") },
-		"empty answer": func(r *pb.PeerResponse) error { r.Backup = nil; return nil },
+	for name, fail := range map[string]func(*peerpb.PeerResponse) error{
+		"lost answer":  func(*peerpb.PeerResponse) error { return errors.New("reset") },
+		"empty answer": func(r *peerpb.PeerResponse) error { r.Backup = nil; return nil },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withPlaced(t, 3, []uint64{2}, func(f *fleet) {
 				calls := 0
-				f.nodes[0].tapBackup(func(r *pb.PeerResponse) error {
+				f.nodes[0].tapBackup(func(r *peerpb.PeerResponse) error {
 					if calls++; calls == 3 || calls == 4 {
 						return fail(r)
 					}
@@ -180,7 +181,7 @@ func TestAHolderCopiesNothingForAnotherIncarnation(t *testing.T) {
 	withPlaced(t, 2, []uint64{2}, func(f *fleet) {
 		b := f.leader()
 		b.fill(1, 1)
-		share := &pb.BackupShare{Room: 500, Cursor: &pb.BackupCursor{Number: 1, Positions: []*pb.BackupPosition{{LogId: 1}}}}
+		share := &peerpb.BackupShare{Room: 500, Cursor: &pb.BackupCursor{Number: 1, Positions: []*pb.BackupPosition{{LogId: 1}}}}
 		done, err := export.Answer(ctx, b.logs, share)
 		require.NoError(t, err)
 		require.Len(t, done.Parts, 1)

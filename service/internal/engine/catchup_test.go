@@ -16,6 +16,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -58,7 +59,7 @@ type tap struct {
 	before func(from uint64) error
 }
 
-func (t tap) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (t tap) Call(ctx context.Context, to *pb.Peer, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	if want := req.GetCopyRuns(); want != nil {
 		if err := t.before(want.From); err != nil {
 			return nil, err
@@ -311,7 +312,7 @@ type lastCall struct {
 	node *node
 }
 
-func (l lastCall) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (l lastCall) Call(ctx context.Context, to *pb.Peer, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	response, err := l.Network.Call(ctx, to, req)
 	if want := req.GetCopyRuns(); want != nil && response.GetRunRecords().GetNext() >= want.End {
 		l.node.isolate()

@@ -6,6 +6,7 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/transact"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -52,7 +53,7 @@ type Cluster struct {
 
 	// Access tells which clients this member lets in now. [Engine.Status] warns if the members differ, and
 	// [Engine.AddMember] refuses a server that lacks a guard. Open refuses a member that has lost one. It may be nil.
-	Access interface{ Access() *pb.Access }
+	Access interface{ Access() *peerpb.Access }
 }
 
 // roster is what a server knows of its cluster.
@@ -115,12 +116,12 @@ func (e *Engine) Down() <-chan struct{} { return e.mode.Down() }
 func (e *Engine) Receive(p Packet) { e.member.Receive(p) }
 
 // Answer answers a call from another server. It needs Options.Cluster.
-func (e *Engine) Answer(_ context.Context, req *pb.PeerRequest) *pb.PeerResponse {
-	response, err := e.member.Answer(req, func(call *pb.TransactionCall) *pb.TransactionAnswer {
+func (e *Engine) Answer(_ context.Context, req *peerpb.PeerRequest) *peerpb.PeerResponse {
+	response, err := e.member.Answer(req, func(call *peerpb.TransactionCall) *peerpb.TransactionAnswer {
 		return transact.Answer(e.transactions, call)
 	})
 	if err != nil {
-		return &pb.PeerResponse{Error: reason.Text(err.Error())}
+		return &peerpb.PeerResponse{Error: reason.Text(err.Error())}
 	}
 	return response
 }

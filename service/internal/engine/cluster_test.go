@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/logset"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -218,7 +219,7 @@ func (l link) Send(to *pb.Peer, p Packet) {
 	}
 }
 
-func (l link) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (l link) Call(ctx context.Context, to *pb.Peer, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	e := l.fleet.reach(l.from, to.PeerAddress)
 	if e == nil {
 		return nil, errors.New("no route")

@@ -15,6 +15,7 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/partition/committed"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/replica"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -288,9 +289,9 @@ func (r released) Send(to *pb.Peer, p Packet) {
 	r.Network.Send(to, p)
 }
 
-func (r released) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (r released) Call(ctx context.Context, to *pb.Peer, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	if req.GetHistories() != nil {
-		return &pb.PeerResponse{Error: "this version does not know the request"}, nil
+		return &peerpb.PeerResponse{Error: "this version does not know the request"}, nil
 	}
 	return r.Network.Call(ctx, to, req)
 }

@@ -10,6 +10,7 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -128,7 +129,7 @@ func TestNewMemberGetsAnIdThatATakeoverHasLost(t *testing.T) {
 		b.connect()
 		f.await("c to rejoin", func() bool { return lost.Identity().Takeover != nil && !lost.Identity().Rejoining })
 		time.Sleep(time.Second)
-		late := &pb.Hello{
+		late := &peerpb.Hello{
 			ClusterId: b.ClusterID(), From: b.Self(), Takeover: b.Identity().Takeover, Manual: true, Claims: true,
 			ToId: lost.Self().Id, ToServerId: lost.Self().ServerId, ToName: "c",
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/internal/share"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/journal"
@@ -128,7 +129,7 @@ func errorOf[T any](_ T, err error) error { return err }
 // slowCalls is a network on which no call gets its answer in time.
 type slowCalls struct{ Network }
 
-func (slowCalls) Call(ctx context.Context, _ *pb.Peer, _ *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (slowCalls) Call(ctx context.Context, _ *pb.Peer, _ *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
 }

@@ -15,6 +15,7 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/rosters"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -141,7 +142,7 @@ func TestARemovedOlderMemberDoesNotBlockModernGroups(t *testing.T) {
 func TestARemovedOlderMemberBlocksModernGroupsWhileItGetsCommands(t *testing.T) {
 	use := func(draining bool, seats *pb.Seats) error {
 		roster := &pb.Roster{Members: []*pb.Peer{{Id: 1, Level: 1}, {Id: 2, Role: pb.Peer_REMOVED, Draining: draining}}}
-		_, err := rosters.UseLevel(roster, rosters.ModernGroups, seats, func(uint64) *pb.Hello { return nil })
+		_, err := rosters.UseLevel(roster, rosters.ModernGroups, seats, func(uint64) *peerpb.Hello { return nil })
 		return err
 	}
 	require.NoError(t, use(false, &pb.Seats{Voters: []uint64{1}}))

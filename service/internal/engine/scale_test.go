@@ -25,6 +25,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/moves"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/internal/entry"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -87,7 +88,7 @@ func (m tollgate) Send(to *pb.Peer, p Packet) {
 	m.link.Send(to, p)
 }
 
-func (m tollgate) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (m tollgate) Call(ctx context.Context, to *pb.Peer, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	response, err := m.link.Call(ctx, to, req)
 	sent := m.sent.Load()
 	sent.calls.Add(1)
@@ -233,7 +234,7 @@ func TestCostsOfTheCatalog(t *testing.T) {
 
 		grow(MemberLimit)
 		edit("a rebalance after one more member", func(e *moves.Editor) { e.Rebalance() })
-		copies, hello := 0, &pb.Hello{Leads: new(pb.Leads)}
+		copies, hello := 0, &peerpb.Hello{Leads: new(peerpb.Leads)}
 		for s := range state.View().Slots {
 			r := s.Replicas(roster)
 			if copies += len(r.Adding); r.Members[0] == 1 {

@@ -8,6 +8,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/transactors"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/transact"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // The methods and fields of these types are documented where they are declared.
@@ -64,8 +65,8 @@ func (e *Engine) newTransactions(life context.Context) *Transactions {
 		Leader:   e.mode.Coordinator,
 		Confirm:  func(ctx context.Context) error { return GroupBarrier(ctx, e) },
 		UseLevel: func() error { return e.useLevel(rosters.Transactions) },
-		Call: func(ctx context.Context, member uint64, call *pb.TransactionCall) (*pb.TransactionAnswer, error) {
-			response, err := e.member.Peers.Call(ctx, member, &pb.PeerRequest{Request: &pb.PeerRequest_Transaction{Transaction: call}})
+		Call: func(ctx context.Context, member uint64, call *peerpb.TransactionCall) (*peerpb.TransactionAnswer, error) {
+			response, err := e.member.Peers.Call(ctx, member, &peerpb.PeerRequest{Request: &peerpb.PeerRequest_Transaction{Transaction: call}})
 			return response.GetTransaction(), err
 		},
 	})

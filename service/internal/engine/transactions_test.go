@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/transact"
 	"github.com/tidemark/tidemark/service/internal/entry"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -403,11 +404,11 @@ func TestAnEmptyTransactionEndsAsInKafka(t *testing.T) {
 }
 
 // markingCall returns the call for the markers of x's transaction, once that has ended with a commit.
-func (a *app) markingCall() *pb.TransactionCall {
+func (a *app) markingCall() *peerpb.TransactionCall {
 	ongoing := TransactionsOf(a.coordinator()).Find(a.Name)
 	ended := TransactionsOf(a.commit().coordinator()).Find(a.Name)
-	return &pb.TransactionCall{
-		Action:     pb.TransactionCall_COMMIT_MARKERS,
+	return &peerpb.TransactionCall{
+		Action:     peerpb.TransactionCall_COMMIT_MARKERS,
 		Producer:   ended.MarkedAs,
 		Number:     ended.Number,
 		Decision:   ended.Decision,

@@ -23,6 +23,7 @@ import (
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -99,12 +100,12 @@ func Open(ctx context.Context, seeds List, options engine.Options, waits func(co
 func (s *Server) survey(ctx context.Context) (members List, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askFor)
 	defer cancel()
-	answers, errs := make([]*pb.PeerResponse, len(s.seeds)), make([]error, len(s.seeds))
+	answers, errs := make([]*peerpb.PeerResponse, len(s.seeds)), make([]error, len(s.seeds))
 	var calls sync.WaitGroup
 	for i, seed := range s.seeds {
 		if seed.Name != s.options.Name {
 			calls.Go(func() {
-				answers[i], errs[i] = s.call(ctx, seed, &pb.PeerRequest{Request: &pb.PeerRequest_Identify{Identify: new(pb.Identify)}})
+				answers[i], errs[i] = s.call(ctx, seed, &peerpb.PeerRequest{Request: &peerpb.PeerRequest_Identify{Identify: new(peerpb.Identify)}})
 			})
 		}
 	}
@@ -128,7 +129,7 @@ func (s *Server) survey(ctx context.Context) (members List, err error) {
 	return nil, errors.Join(errs...)
 }
 
-func (s *Server) call(ctx context.Context, to Seed, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (s *Server) call(ctx context.Context, to Seed, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	response, err := s.options.Cluster.Network.Call(ctx, &pb.Peer{Name: to.Name, PeerAddress: to.Address}, req)
 	if err == nil && response.GetError() != "" {
 		return nil, fmt.Errorf("%s refuses: %s", to.Name, response.Error)
@@ -168,7 +169,7 @@ func (s *Server) join(ctx context.Context) error {
 	}
 	for _, member := range members {
 		ctx, cancel := context.WithTimeout(ctx, joinFor)
-		_, refusal := s.call(ctx, member, &pb.PeerRequest{Hello: &pb.Hello{From: s.Self()}, Request: &pb.PeerRequest_Join{Join: new(pb.Join)}})
+		_, refusal := s.call(ctx, member, &peerpb.PeerRequest{Hello: &peerpb.Hello{From: s.Self()}, Request: &peerpb.PeerRequest_Join{Join: new(peerpb.Join)}})
 		if cancel(); refusal == nil {
 			return errors.New("the cluster has added this server, and has not reached it yet")
 		}
@@ -178,13 +179,13 @@ func (s *Server) join(ctx context.Context) error {
 }
 
 // Answer is [engine.Engine.Answer]. With TLS, the network has checked the name in the hello.
-func (s *Server) Answer(ctx context.Context, req *pb.PeerRequest) *pb.PeerResponse {
+func (s *Server) Answer(ctx context.Context, req *peerpb.PeerRequest) *peerpb.PeerResponse {
 	if req.GetJoin() == nil {
 		return s.Engine.Answer(ctx, req)
 	} else if err := s.admit(ctx, req.GetHello().GetFrom()); err != nil {
-		return &pb.PeerResponse{Error: reason.Text(err.Error())}
+		return &peerpb.PeerResponse{Error: reason.Text(err.Error())}
 	}
-	return new(pb.PeerResponse)
+	return new(peerpb.PeerResponse)
 }
 
 // admit adds a server, in place of the member that has its name. AddMember calls the server back,

@@ -14,6 +14,7 @@ import (
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 var abc = List{{"a", "a:1"}, {"b", "b:1"}, {"c", "c:1"}}
@@ -40,7 +41,7 @@ func (w *world) Send(to *pb.Peer, p engine.Packet) {
 	}
 }
 
-func (w *world) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (w *world) Call(ctx context.Context, to *pb.Peer, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	if s, ok := w.servers.Load(to.PeerAddress); ok {
 		return s.(*Server).Answer(ctx, req), nil
 	}

@@ -12,6 +12,7 @@ import (
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/internal/ports"
 )
 
@@ -188,7 +189,7 @@ func (l link) Send(to *pb.Peer, p engine.Packet) {
 	}
 }
 
-func (l link) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (l link) Call(ctx context.Context, to *pb.Peer, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	if l.from.isolated.Load() {
 		return nil, errIsolated
 	}
@@ -201,7 +202,7 @@ type inlet struct {
 	engine *engine.Engine
 }
 
-func (i inlet) passes(h *pb.Hello) bool {
+func (i inlet) passes(h *peerpb.Hello) bool {
 	from := h.GetFrom().GetId()
 	return !i.to.isolated.Load() && (from == 0 || from != i.to.deafTo.Load())
 }
@@ -215,9 +216,9 @@ func (i inlet) Receive(p engine.Packet) {
 	}
 }
 
-func (i inlet) Answer(ctx context.Context, req *pb.PeerRequest) *pb.PeerResponse {
+func (i inlet) Answer(ctx context.Context, req *peerpb.PeerRequest) *peerpb.PeerResponse {
 	if !i.passes(req.Hello) {
-		return &pb.PeerResponse{Error: errIsolated.Error()}
+		return &peerpb.PeerResponse{Error: errIsolated.Error()}
 	}
 	return i.engine.Answer(ctx, req)
 }

@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // Count returns the numbers of groups that this member leads, and that get ticks.
@@ -45,13 +46,13 @@ func (l *Loop) Survey() []Standing {
 }
 
 // Leads returns the partitions that this member leads, and a stamp. If the stamp is still since, it returns nil.
-func (l *Loop) Leads(since uint64) (leads *pb.Leads, stamp uint64) {
+func (l *Loop) Leads(since uint64) (leads *peerpb.Leads, stamp uint64) {
 	l.stepMu.Lock()
 	defer l.stepMu.Unlock()
 	if since == l.leaderships.version {
 		return nil, since
 	}
-	leads = new(pb.Leads)
+	leads = new(peerpb.Leads)
 	for _, g := range l.groups {
 		if g.leadership.Here && g.ID != metaGroup {
 			leads.Groups = append(leads.Groups, g.ID)

@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -34,7 +35,7 @@ type Members interface {
 	HolderOf(partition.Managed) uint64
 
 	// AskToCopy makes that member call [Answer].
-	AskToCopy(ctx context.Context, holder uint64, share *pb.BackupShare) (*pb.BackupShare, error)
+	AskToCopy(ctx context.Context, holder uint64, share *peerpb.BackupShare) (*peerpb.BackupShare, error)
 }
 
 // share names the positions of a round that one member serves, by their indexes.
@@ -88,7 +89,7 @@ func (p *piece) copyShare(ctx context.Context, s share) (*pb.BackupCursor, error
 	for _, i := range s.indexes {
 		own.Positions = append(own.Positions, c.Positions[i])
 	}
-	done, err := p.copyAt(ctx, s.holder, &pb.BackupShare{Cursor: own, Room: int64(p.room), Skip: p.skip})
+	done, err := p.copyAt(ctx, s.holder, &peerpb.BackupShare{Cursor: own, Room: int64(p.room), Skip: p.skip})
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +101,7 @@ func (p *piece) copyShare(ctx context.Context, s share) (*pb.BackupCursor, error
 }
 
 // copyAt copies a share at its holder. If that member fails, each partition of the share has its error.
-func (p *piece) copyAt(ctx context.Context, holder uint64, req *pb.BackupShare) (*pb.BackupShare, error) {
+func (p *piece) copyAt(ctx context.Context, holder uint64, req *peerpb.BackupShare) (*peerpb.BackupShare, error) {
 	if holder == 0 || req.Room <= 0 {
 		return copyHere(ctx, p.set, req, p.catchUp)
 	}
@@ -121,7 +122,7 @@ func (p *piece) copyAt(ctx context.Context, holder uint64, req *pb.BackupShare) 
 }
 
 // Answer copies a share for another member, after a barrier in the meta log. It passes no partition on.
-func Answer(ctx context.Context, set *logset.Set, req *pb.BackupShare) (*pb.BackupShare, error) {
+func Answer(ctx context.Context, set *logset.Set, req *peerpb.BackupShare) (*peerpb.BackupShare, error) {
 	if req.Cursor == nil {
 		return nil, reason.New(reason.Invalid, "the share of a backup has no cursor")
 	}
@@ -133,8 +134,8 @@ func Answer(ctx context.Context, set *logset.Set, req *pb.BackupShare) (*pb.Back
 }
 
 // copyHere changes the cursor of req.
-func copyHere(ctx context.Context, set *logset.Set, req *pb.BackupShare, open opener) (*pb.BackupShare, error) {
+func copyHere(ctx context.Context, set *logset.Set, req *peerpb.BackupShare, open opener) (*peerpb.BackupShare, error) {
 	p := &piece{set: set, skip: req.Skip, cursor: req.Cursor, room: int(req.Room)}
 	err := p.copyPartitions(ctx, open)
-	return &pb.BackupShare{Cursor: p.cursor, Room: int64(p.room), Parts: p.data.Parts, Problems: p.problems}, err
+	return &peerpb.BackupShare{Cursor: p.cursor, Room: int64(p.room), Parts: p.data.Parts, Problems: p.problems}, err
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/internal/entry"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -226,7 +227,7 @@ func CheckDirectory(path, name string, codec *wal.Codec, lost []segment.KeyID, c
 }
 
 // CheckGuards is storage.Dir.CheckGuards for a directory that may be in use. CheckDirectory reports a bad server.json.
-func CheckGuards(path string, access *pb.Access) error {
+func CheckGuards(path string, access *peerpb.Access) error {
 	d := storage.New(storage.Options{Path: path})
 	if _, err := d.ReadIdentity(); err != nil {
 		return nil

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/peers"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // Receive takes a packet from another member, and never waits.
@@ -20,9 +20,9 @@ func (m *Member) Receive(p peers.Packet) {
 
 // Answer answers a call. Any server may ask who this one is. All other requests are only for members.
 // Those about transactions go to transact.
-func (m *Member) Answer(req *pb.PeerRequest, transact func(*pb.TransactionCall) *pb.TransactionAnswer) (*pb.PeerResponse, error) {
+func (m *Member) Answer(req *peerpb.PeerRequest, transact func(*peerpb.TransactionCall) *peerpb.TransactionAnswer) (*peerpb.PeerResponse, error) {
 	if req.GetIdentify() != nil {
-		return &pb.PeerResponse{Identify: m.identify()}, nil
+		return &peerpb.PeerResponse{Identify: m.identify()}, nil
 	}
 	err := m.Peers.Admit(req.GetHello())
 	if err == peers.ErrInvited {
@@ -32,7 +32,7 @@ func (m *Member) Answer(req *pb.PeerRequest, transact func(*pb.TransactionCall) 
 		return nil, err
 	}
 
-	response := new(pb.PeerResponse)
+	response := new(peerpb.PeerResponse)
 	switch {
 	case req.GetHistories() != nil:
 		response.Histories, err = m.auditor.Answer(req.Hello, req.GetHistories().Digest)
@@ -54,8 +54,8 @@ func (m *Member) Answer(req *pb.PeerRequest, transact func(*pb.TransactionCall) 
 	return response, err
 }
 
-func (m *Member) identify() *pb.Identify {
-	return &pb.Identify{
+func (m *Member) identify() *peerpb.Identify {
+	return &peerpb.Identify{
 		Peer:      m.Peers.Self(),
 		ClusterId: m.Peers.ClusterID(),
 		Places:    true,
@@ -65,7 +65,7 @@ func (m *Member) identify() *pb.Identify {
 	}
 }
 
-func (m *Member) answerCopyRuns(req *pb.CopyRuns) (*pb.RunRecords, error) {
+func (m *Member) answerCopyRuns(req *peerpb.CopyRuns) (*peerpb.RunRecords, error) {
 	p := m.groups.Replica(req.Group)
 	if p == nil || p.Runs() == nil {
 		return nil, fmt.Errorf("this member has no runs of group %d", req.Group)

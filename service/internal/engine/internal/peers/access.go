@@ -9,6 +9,7 @@ import (
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -21,11 +22,11 @@ type Access struct{ *Table }
 func (t *Table) Access() Access { return Access{t} }
 
 // Own returns this server's access, or nil if it has no clients.
-func (t Access) Own() *pb.Access { return t.options.OwnAccess() }
+func (t Access) Own() *peerpb.Access { return t.options.OwnAccess() }
 
 // accessHolder is a member with the access that it has told last.
 type accessHolder struct {
-	*pb.Access
+	*peerpb.Access
 	peer *pb.Peer
 }
 
@@ -43,16 +44,16 @@ func (t Access) holders() (all []accessHolder) {
 	return all
 }
 
-func identifies(a *pb.Access) bool { return storage.GuardsOf(a).Credentials }
+func identifies(a *peerpb.Access) bool { return storage.GuardsOf(a).Credentials }
 
 // demandsCredentials is false while a cluster turns its authentication on or off.
-func demandsCredentials(a *pb.Access) bool { return identifies(a) && !a.AllowAnonymous }
+func demandsCredentials(a *peerpb.Access) bool { return identifies(a) && !a.AllowAnonymous }
 
 // Guarded returns the name of a member that demands credentials, or "".
 func (t Access) Guarded() string { return *t.guarded.Load() }
 
 // CheckNewcomer refuses an empty server that lacks a guard of this member.
-func (t Access) CheckNewcomer(who *pb.Identify) error {
+func (t Access) CheckNewcomer(who *peerpb.Identify) error {
 	own, name := t.Own(), who.Peer.GetName()
 	switch {
 	case who.ClusterId != "" || who.Access == nil:
@@ -114,7 +115,7 @@ func content(digest uint64) string {
 }
 
 // admission is "" for a member without tokens and client CAs. Its flag does not matter beside that lack.
-func admission(a *pb.Access, allowed bool) string {
+func admission(a *peerpb.Access, allowed bool) string {
 	switch {
 	case !identifies(a):
 		return ""

@@ -6,6 +6,7 @@ import (
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // If the link between two members breaks, neither knows what the other leads, although clients
@@ -20,14 +21,14 @@ func (t Leaders) Relay(meta raft.Leadership) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	old := t.mu.leads
-	next := &pb.Leads{Groups: old.GetGroups(), Terms: old.GetTerms(), Meta: meta.Here, Relayed: map[uint64]*pb.Leads{}}
+	next := &peerpb.Leads{Groups: old.GetGroups(), Terms: old.GetTerms(), Meta: meta.Here, Relayed: map[uint64]*peerpb.Leads{}}
 	for _, p := range t.mu.roster.GetMembers() {
 		if p.Id != t.Self().Id && p.Role != pb.Peer_REMOVED && !t.mu.contacts[p.Id].heardSince(t.mu.ticks-bondTicks) {
 			next.Silent = append(next.Silent, p.Id)
 		}
 		for _, id := range t.fresh(p.Id).GetSilent() {
 			if l := t.fresh(id); l != nil {
-				next.Relayed[id] = &pb.Leads{Groups: l.Groups, Terms: l.Terms, Meta: l.Meta}
+				next.Relayed[id] = &peerpb.Leads{Groups: l.Groups, Terms: l.Terms, Meta: l.Meta}
 			}
 		}
 	}
@@ -36,12 +37,12 @@ func (t Leaders) Relay(meta raft.Leadership) {
 	}
 }
 
-func sameLeads(a, b *pb.Leads) bool {
+func sameLeads(a, b *peerpb.Leads) bool {
 	return a.Meta == b.Meta && slices.Equal(a.Groups, b.Groups) && slices.Equal(a.Terms, b.Terms)
 }
 
 // fresh returns the leads of a member that is known to run, or nil. The caller holds mu.
-func (t Leaders) fresh(id uint64) *pb.Leads {
+func (t Leaders) fresh(id uint64) *peerpb.Leads {
 	if c := t.mu.contacts[id]; c.heardSince(t.mu.ticks - vouchTicks) {
 		return c.heard.Leads
 	}
@@ -50,7 +51,7 @@ func (t Leaders) fresh(id uint64) *pb.Leads {
 
 // Hearsay is what a member has known at one moment about those beyond a broken link.
 type Hearsay struct {
-	Beyond map[uint64]*pb.Leads // by the id of a member
+	Beyond map[uint64]*peerpb.Leads // by the id of a member
 
 	table *Table
 	tick  int
@@ -59,7 +60,7 @@ type Hearsay struct {
 func (t Leaders) Hearsay() Hearsay {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	h := Hearsay{Beyond: map[uint64]*pb.Leads{}, table: t.Table, tick: t.mu.ticks}
+	h := Hearsay{Beyond: map[uint64]*peerpb.Leads{}, table: t.Table, tick: t.mu.ticks}
 	for witness := range t.mu.contacts {
 		said := t.fresh(witness)
 		if slices.Contains(said.GetSilent(), t.Self().Id) { // the link works in one direction

@@ -5,14 +5,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
-func saying(leads *pb.Leads) func(*pb.Hello) { return func(h *pb.Hello) { h.Leads = leads } }
+func saying(leads *peerpb.Leads) func(*peerpb.Hello) {
+	return func(h *peerpb.Hello) { h.Leads = leads }
+}
 
 // tells passes the leads of b to another table, and returns them.
-func (b *bench) tells(other *bench) *pb.Leads {
+func (b *bench) tells(other *bench) *peerpb.Leads {
 	Leaders{b.Table}.Relay(raft.Leadership{})
 	other.hears(b.Self().Id, saying(b.mu.leads))
 	return b.mu.leads
@@ -25,7 +27,7 @@ func (b *bench) leaderBeyond(group uint64) string {
 
 func TestAThirdMemberRelaysLeadsOnlyWhileItHearsThem(t *testing.T) {
 	a, c := newBench(t, 1, Options{}), newBench(t, 3, Options{})
-	c.hears(2, saying(&pb.Leads{Groups: []uint64{7}, Terms: []uint64{2}}))
+	c.hears(2, saying(&peerpb.Leads{Groups: []uint64{7}, Terms: []uint64{2}}))
 	require.Empty(t, c.tells(a).Relayed)
 	a.tells(c)
 	relayed := c.tells(a)
@@ -40,6 +42,6 @@ func TestAThirdMemberRelaysLeadsOnlyWhileItHearsThem(t *testing.T) {
 
 func TestALinkInOneDirectionIsBroken(t *testing.T) {
 	a := newBench(t, 1, Options{})
-	a.hears(2, saying(&pb.Leads{Groups: []uint64{7}, Terms: []uint64{2}, Silent: []uint64{1}}))
+	a.hears(2, saying(&peerpb.Leads{Groups: []uint64{7}, Terms: []uint64{2}, Silent: []uint64{1}}))
 	require.Equal(t, "b", a.leaderBeyond(7))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/takeovers"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -24,24 +25,24 @@ type Network interface {
 	Send(to *pb.Peer, p Packet)
 
 	// Call returns the answer of the server with that name and peer address.
-	Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error)
+	Call(ctx context.Context, to *pb.Peer, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error)
 }
 
 // Packet is what one member sends to another in one step. A packet without messages is a ping.
 type Packet struct {
-	Hello    *pb.Hello // the same pointer as long as nothing in it changes
+	Hello    *peerpb.Hello // the same pointer as long as nothing in it changes
 	Messages []raft.Message
 }
 
 // helloFor returns the hello for a member. The caller holds mu.
-func (t *Table) helloFor(to *pb.Peer) *pb.Hello {
+func (t *Table) helloFor(to *pb.Peer) *peerpb.Hello {
 	c, id, self := t.contact(to.Id), t.dir.Identity(), t.Self()
 	moved, half := t.mu.moved, t.Bonds.half(c)
 	unheard := !c.heardSince(t.mu.ticks - liveTicks)
 	if h := c.hello; h == nil || h.From != self || h.ToServerId != to.ServerId || h.Claims != t.claims() || h.Removed != c.gone || h.Behind != t.Behind() ||
 		h.Room != t.mu.room || h.Bond != half || h.Leads != t.mu.leads || h.Keys != t.mu.keys || h.Unheard != unheard || h.Raised != id.IsRaised() ||
 		h.Access != t.mu.access || !slices.EqualFunc(h.Moved, moved, func(a, b *pb.Peer) bool { return proto.Equal(a, b) }) {
-		c.hello = &pb.Hello{
+		c.hello = &peerpb.Hello{
 			ClusterId: id.ClusterID, From: self, ToId: to.Id, ToServerId: to.ServerId, ToName: to.Name, Version: t.options.Version,
 			Takeover: id.Takeover, Manual: t.options.Manual, Claims: t.claims(), Removed: c.gone, Moved: moved, Behind: t.Behind(),
 			FreesNames: true, ManyPartitions: true, Kafka4: true, Places: true, Owners: true, Room: t.mu.room, Bond: half, Leads: t.mu.leads, Keys: t.mu.keys,
@@ -52,7 +53,7 @@ func (t *Table) helloFor(to *pb.Peer) *pb.Hello {
 }
 
 // address returns a member and the hello for it. Both are nil if nothing may be sent.
-func (t *Table) address(id uint64) (*pb.Peer, *pb.Hello) {
+func (t *Table) address(id uint64) (*pb.Peer, *peerpb.Hello) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	to := t.peer(id)
@@ -69,7 +70,7 @@ func (t *Table) Send(id uint64, messages []raft.Message) {
 }
 
 // Call sends a request to another member.
-func (t *Table) Call(ctx context.Context, id uint64, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (t *Table) Call(ctx context.Context, id uint64, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	to, hello := t.address(id)
 	if to == nil {
 		return nil, fmt.Errorf("member %d is unknown", id)
@@ -78,7 +79,7 @@ func (t *Table) Call(ctx context.Context, id uint64, req *pb.PeerRequest) (*pb.P
 	return t.callServer(ctx, to, req)
 }
 
-func (t *Table) callServer(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (t *Table) callServer(ctx context.Context, to *pb.Peer, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	response, err := t.options.Network.Call(ctx, to, req)
 	if err == nil && response.GetError() != "" {
 		err = errors.New(response.Error)
@@ -123,7 +124,7 @@ func (t *Table) Ping(survey func() ([]raft.Standing, bool)) {
 func (t *Table) pingInviter() {
 	t.mu.Lock()
 	to := t.mu.inviter
-	var hello *pb.Hello
+	var hello *peerpb.Hello
 	if to != nil && len(t.mu.roster.GetMembers()) == 0 && t.Self().Id != 0 && !t.mu.offline {
 		hello = t.helloFor(to)
 	}
@@ -146,7 +147,7 @@ var (
 
 // admit returns nil if a hello is from a member of this incarnation, and is addressed to this
 // server. The caller holds mu.
-func (t *Table) admit(h *pb.Hello) error {
+func (t *Table) admit(h *peerpb.Hello) error {
 	id := t.dir.Identity()
 	switch from := h.GetFrom(); {
 	case from.GetId() == 0 || h.ToId == 0 || from.Id == h.ToId || h.ClusterId == "":
@@ -174,7 +175,7 @@ func (t *Table) admit(h *pb.Hello) error {
 }
 
 // Admit returns nil if the call with that hello may be answered.
-func (t *Table) Admit(h *pb.Hello) error {
+func (t *Table) Admit(h *peerpb.Hello) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.admit(h)
@@ -185,7 +186,7 @@ func (t *Table) Receive(p Packet) error {
 	h := p.Hello
 	t.mu.Lock()
 	err, self := t.admit(h), t.Self()
-	var answer *pb.Hello
+	var answer *peerpb.Hello
 	var leaves bool
 	switch c := t.contact(h.GetFrom().GetId()); {
 	case err == nil:
@@ -263,17 +264,17 @@ func (t *Table) noteAddress(p *pb.Peer) bool {
 }
 
 // Recognize is noteAddress for the answer of a server that was asked who it is.
-func (t *Table) Recognize(who *pb.Identify) bool {
+func (t *Table) Recognize(who *peerpb.Identify) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return who.GetClusterId() == t.dir.Identity().ClusterID && t.noteAddress(who.GetPeer())
 }
 
 // WhoIs asks the server at the address of p who it is. With TLS, only the server of that name can answer.
-func (t *Table) WhoIs(ctx context.Context, p *pb.Peer) (*pb.Identify, error) {
+func (t *Table) WhoIs(ctx context.Context, p *pb.Peer) (*peerpb.Identify, error) {
 	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
 	defer cancel()
-	response, err := t.callServer(ctx, p, &pb.PeerRequest{Request: &pb.PeerRequest_Identify{Identify: new(pb.Identify)}})
+	response, err := t.callServer(ctx, p, &peerpb.PeerRequest{Request: &peerpb.PeerRequest_Identify{Identify: new(peerpb.Identify)}})
 	return response.GetIdentify(), err
 }
 

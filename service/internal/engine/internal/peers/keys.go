@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/segment"
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -19,8 +19,8 @@ type Keys struct{ *Table }
 func (t *Table) Keys() Keys { return Keys{t} }
 
 // Own returns the ids of this server's keys.
-func (t Keys) Own() *pb.KeyIds {
-	own := new(pb.KeyIds)
+func (t Keys) Own() *peerpb.KeyIds {
+	own := new(peerpb.KeyIds)
 	for _, id := range t.dir.Codec.KeyIDs() {
 		own.Ids = append(own.Ids, uint32(id))
 	}
@@ -54,7 +54,7 @@ func (t Keys) holders() (all []keyHolder, inUse []uint32) {
 
 // CheckNewcomer refuses an empty server that lacks the key with which this member encrypts. The keys of
 // the others count only if it has none, since their hellos may be from before a rotation.
-func (t Keys) CheckNewcomer(who *pb.Identify) error {
+func (t Keys) CheckNewcomer(who *peerpb.Identify) error {
 	_, inUse := t.holders()
 	if own := t.Own().Ids; len(own) > 0 {
 		inUse = own[len(own)-1:]

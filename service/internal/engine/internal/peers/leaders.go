@@ -5,17 +5,18 @@ import (
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // Leaders knows the leaders of partitions from the hellos of the other members.
 type Leaders struct{ *Table }
 
 // Announce tells the other members which partitions this one leads, with its next packets.
-func (t Leaders) Announce(leads *pb.Leads) {
+func (t Leaders) Announce(leads *peerpb.Leads) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	old := t.mu.leads
-	t.mu.leads = &pb.Leads{Groups: leads.Groups, Terms: leads.Terms, Meta: old.GetMeta(), Silent: old.GetSilent(), Relayed: old.GetRelayed()}
+	t.mu.leads = &peerpb.Leads{Groups: leads.Groups, Terms: leads.Terms, Meta: old.GetMeta(), Silent: old.GetSilent(), Relayed: old.GetRelayed()}
 }
 
 // Of returns the live member that says it leads a partition, in the highest term. It is never this member.
@@ -43,7 +44,7 @@ func (t Leaders) Of(group uint64, p *pb.Placement) (l raft.Leadership) {
 }
 
 // termOf returns 0 if leads does not have the group.
-func termOf(leads *pb.Leads, group uint64) uint64 {
+func termOf(leads *peerpb.Leads, group uint64) uint64 {
 	if i, found := slices.BinarySearch(leads.GetGroups(), group); found && i < len(leads.Terms) {
 		return leads.Terms[i]
 	}

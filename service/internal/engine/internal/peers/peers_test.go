@@ -15,6 +15,7 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -30,7 +31,7 @@ type sent map[string]Packet
 
 func (s sent) Send(to *pb.Peer, p Packet) { s[to.PeerAddress] = p }
 
-func (sent) Call(context.Context, *pb.Peer, *pb.PeerRequest) (*pb.PeerResponse, error) {
+func (sent) Call(context.Context, *pb.Peer, *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	return nil, io.EOF
 }
 
@@ -50,8 +51,8 @@ func newBench(t *testing.T, id uint64, o Options) *bench {
 }
 
 // hears passes the table a packet with one message. change may be nil.
-func (b *bench) hears(from uint64, change func(*pb.Hello)) error {
-	h := &pb.Hello{ClusterId: "cluster", From: listed(from), ToId: b.Self().Id, ToName: b.Self().Name, ToServerId: b.Self().ServerId}
+func (b *bench) hears(from uint64, change func(*peerpb.Hello)) error {
+	h := &peerpb.Hello{ClusterId: "cluster", From: listed(from), ToId: b.Self().Id, ToName: b.Self().Name, ToServerId: b.Self().ServerId}
 	if change != nil {
 		change(h)
 	}
@@ -74,13 +75,13 @@ func TestAMemberIsLiveForASecondAfterItsLastPacket(t *testing.T) {
 
 func TestOnlyAnAdmittedPacketReachesRaft(t *testing.T) {
 	for name, c := range map[string]struct {
-		change  func(*pb.Hello)
+		change  func(*peerpb.Hello)
 		verdict error
 	}{
-		"another cluster":       {func(h *pb.Hello) { h.ClusterId = "other" }, nil},
-		"another receiver":      {func(h *pb.Hello) { h.ToId = 3 }, nil},
-		"a sender with no data": {func(h *pb.Hello) { h.From.ServerId = "empty" }, nil},
-		"a newer takeover":      {func(h *pb.Hello) { h.Takeover = &pb.Takeover{Incarnation: 1} }, ErrInvited},
+		"another cluster":       {func(h *peerpb.Hello) { h.ClusterId = "other" }, nil},
+		"another receiver":      {func(h *peerpb.Hello) { h.ToId = 3 }, nil},
+		"a sender with no data": {func(h *peerpb.Hello) { h.From.ServerId = "empty" }, nil},
+		"a newer takeover":      {func(h *peerpb.Hello) { h.Takeover = &pb.Takeover{Incarnation: 1} }, ErrInvited},
 	} {
 		b := newBench(t, 2, Options{})
 		require.Equal(t, c.verdict, b.hears(1, c.change), name)
@@ -97,13 +98,13 @@ func TestOnlyAnAdmittedPacketReachesRaft(t *testing.T) {
 
 func TestRefusalOfAHelloNamesTheFlagToCheck(t *testing.T) {
 	for name, want := range map[string]string{"b": "check --data", "c": "check --name and --peer-listen"} {
-		hello := &pb.Hello{ClusterId: "cluster", From: &pb.Peer{Id: 1}, ToId: 2, ToName: name, ToServerId: "another"}
+		hello := &peerpb.Hello{ClusterId: "cluster", From: &pb.Peer{Id: 1}, ToId: 2, ToName: name, ToServerId: "another"}
 		require.ErrorContains(t, newBench(t, 2, Options{}).Admit(hello), want)
 	}
 }
 
 func TestARemovedMemberStopsOnlyAfterTheLastHeartbeat(t *testing.T) {
-	b, removed := newBench(t, 2, Options{}), func(h *pb.Hello) { h.Removed = true }
+	b, removed := newBench(t, 2, Options{}), func(h *peerpb.Hello) { h.Removed = true }
 	b.pass(leaveTicks)
 	require.NoError(t, b.hears(1, removed), "its groups may have slept")
 	b.pass(leaveTicks - 1)
@@ -124,7 +125,7 @@ func TestManualElectionsNeedThePromotedMember(t *testing.T) {
 func TestAThirdMemberPassesOnANewAddress(t *testing.T) {
 	b, moved := newBench(t, 2, Options{}), listed(3)
 	moved.PeerAddress = "elsewhere"
-	require.NoError(t, b.hears(1, func(h *pb.Hello) { h.Moved = []*pb.Peer{moved} }))
+	require.NoError(t, b.hears(1, func(h *peerpb.Hello) { h.Moved = []*pb.Peer{moved} }))
 	b.Ping(nil)
 	require.ElementsMatch(t, []string{"a", "elsewhere"}, slices.Collect(maps.Keys(b.sent)))
 	require.Equal(t, []uint64{1, 2}, b.Live(), "only its own hello makes it live")
@@ -132,7 +133,7 @@ func TestAThirdMemberPassesOnANewAddress(t *testing.T) {
 
 func TestNewPartitionsMustFitTheWeakestMember(t *testing.T) {
 	b, c := newBench(t, 2, Options{}), &pb.LogCommand{Log: "x", Config: new(pb.LogConfig)}
-	require.NoError(t, b.hears(3, func(h *pb.Hello) { h.Room = &pb.Room{Descriptors: 1024, NewPartitions: 5} }))
+	require.NoError(t, b.hears(3, func(h *peerpb.Hello) { h.Room = &peerpb.Room{Descriptors: 1024, NewPartitions: 5} }))
 	require.NoError(t, b.CheckFit(c, 5, 5))
 	require.Equal(t, reason.NoSpace, reason.Of(b.CheckFit(c, 6, 6)))
 	require.ErrorContains(t, b.CheckFit(c, 1, 1000), "member c has file descriptors")
@@ -159,8 +160,8 @@ func TestManyPartitionsNeedAllMembersUpgraded(t *testing.T) {
 	require.ErrorContains(t, b.CheckFit(log, 1, 1001), "has not answered")
 	require.NoError(t, b.CheckFit(log, 1, 1002), "the silent member has agreed before")
 
-	require.NoError(t, b.hears(3, func(*pb.Hello) {}))
+	require.NoError(t, b.hears(3, func(*peerpb.Hello) {}))
 	require.ErrorContains(t, b.CheckFit(log, 1, 1002), "older version")
-	require.NoError(t, b.hears(3, func(h *pb.Hello) { h.ManyPartitions = true }))
+	require.NoError(t, b.hears(3, func(h *peerpb.Hello) { h.ManyPartitions = true }))
 	require.NoError(t, b.CheckFit(log, 1, 1001))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -32,7 +33,7 @@ type outlook struct {
 
 // measureRoom notes the room of this member, and adds the room of all to the policy of a tick. The caller holds mu.
 func (t *Table) measureRoom(p *raft.Policy, g storage.Gauge, known bool, trouble error) {
-	own := &pb.Room{NewPartitions: logs.MaxPartitionLimit}
+	own := &peerpb.Room{NewPartitions: logs.MaxPartitionLimit}
 	if known {
 		p.Spare = cmp.Or(g.SpareToFinish(), -1)
 		own.Disk, own.NewPartitions = g.Level(), uint32(min(max(0, g.Free-g.Reserve)/storage.NewPartitionSize, logs.MaxPartitionLimit))
@@ -43,11 +44,11 @@ func (t *Table) measureRoom(p *raft.Policy, g storage.Gauge, known bool, trouble
 	if !proto.Equal(own, t.mu.room) {
 		t.mu.room = own
 	}
-	if t.mu.fullFor++; own.Disk != pb.Room_FULL {
+	if t.mu.fullFor++; own.Disk != peerpb.Room_FULL {
 		t.mu.fullFor = 0
 	}
 	t.mu.shortFor++
-	if own.Disk == pb.Room_ROOMY {
+	if own.Disk == peerpb.Room_ROOMY {
 		t.mu.shortFor = 0
 	}
 	var voters []uint64
@@ -60,15 +61,15 @@ func (t *Table) measureRoom(p *raft.Policy, g storage.Gauge, known bool, trouble
 	v.older = older(t)
 	t.outlook.Store(v)
 	for _, id := range p.Live {
-		if v.short == "" && t.roomOf(id).GetDisk() == pb.Room_FULL && (id != self || t.mu.fullFor >= handOverTicks) {
+		if v.short == "" && t.roomOf(id).GetDisk() == peerpb.Room_FULL && (id != self || t.mu.fullFor >= handOverTicks) {
 			p.Full = append(p.Full, id)
 		}
-		if t.roomOf(id).GetDisk() != pb.Room_ROOMY && (id != self || t.mu.shortFor >= handOverTicks) {
+		if t.roomOf(id).GetDisk() != peerpb.Room_ROOMY && (id != self || t.mu.shortFor >= handOverTicks) {
 			p.Short = append(p.Short, id)
 		}
 	}
 	needed := t.Placed.Load() && slices.ContainsFunc(voters, func(id uint64) bool { // some partition may have few others
-		return id != self && (!slices.Contains(p.Live, id) || t.roomOf(id).GetDisk() != pb.Room_ROOMY)
+		return id != self && (!slices.Contains(p.Live, id) || t.roomOf(id).GetDisk() != peerpb.Room_ROOMY)
 	})
 	if free := g.Free + ballast.Missing(); known && v.spareSelf && !needed {
 		p.Room = cmp.Or(g.Free-g.Floor/2, -1)
@@ -82,11 +83,11 @@ func (t *Table) measureRoom(p *raft.Policy, g storage.Gauge, known bool, trouble
 func (t *Table) IsShort() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.mu.room.GetDisk() != pb.Room_ROOMY
+	return t.mu.room.GetDisk() != peerpb.Room_ROOMY
 }
 
 // roomOf returns the last room that a member has told, or nil. The caller holds mu.
-func (t *Table) roomOf(id uint64) *pb.Room {
+func (t *Table) roomOf(id uint64) *peerpb.Room {
 	if id == t.Self().Id {
 		return t.mu.room
 	} else if c := t.mu.contacts[id]; c != nil {
@@ -104,12 +105,12 @@ func (t *Table) judge(voters, live []uint64) *outlook {
 			continue
 		}
 		disk := t.roomOf(id).GetDisk()
-		if up++; disk != pb.Room_ROOMY {
+		if up++; disk != peerpb.Room_ROOMY {
 			short = append(short, t.peer(id).GetName())
 		} else if id == t.Self().Id {
 			roomySelf = 1
 		}
-		if disk == pb.Room_FULL {
+		if disk == peerpb.Room_FULL {
 			full = append(full, t.peer(id).GetName())
 		}
 	}
@@ -136,7 +137,7 @@ func (t *Table) AdmitBytes(where string, size int64, config *pb.LogConfig, voter
 	switch {
 	case v == nil:
 	case err != nil && v.spareSelf && !t.options.Manual:
-		if g, known := t.dir.Space.Gauge(); known && g.Level() == pb.Room_FULL {
+		if g, known := t.dir.Space.Gauge(); known && g.Level() == peerpb.Room_FULL {
 			return reason.New(reason.NotLeader, "%s: the disk of %s is full, and another member takes over", where, t.dir.Name)
 		}
 	case err == nil && v.full != "":
@@ -153,9 +154,9 @@ func (t *Table) Shortages() (warnings []string) {
 	defer t.mu.Unlock()
 	for _, id := range t.live() {
 		room, name := t.roomOf(id), t.peer(id).GetName()
-		if disk := room.GetDisk(); disk == pb.Room_FULL && id != t.Self().Id {
+		if disk := room.GetDisk(); disk == peerpb.Room_FULL && id != t.Self().Id {
 			warnings = append(warnings, fmt.Sprintf("the disk of %s is full", name))
-		} else if disk == pb.Room_SHORT && id != t.Self().Id {
+		} else if disk == peerpb.Room_SHORT && id != t.Self().Id {
 			warnings = append(warnings, fmt.Sprintf("only the reserve is left on the disk of %s", name))
 		}
 		if room.GetTrouble() != "" {
@@ -195,7 +196,7 @@ func (t *Table) CheckFit(c *pb.LogCommand, added, total int) error {
 			weakest, limit = p.Name, n
 		}
 		short := int(room.NewPartitions) < added && !c.Config.IgnoreReserve
-		if (short || room.Disk == pb.Room_FULL) && slices.Contains(live, p.Id) {
+		if (short || room.Disk == peerpb.Room_FULL) && slices.Contains(live, p.Id) {
 			noSpace = reason.New(reason.NoSpace, "log %s: the disk of member %s has room for %d more partitions, want %d; %s",
 				c.Log, p.Name, room.NewPartitions, added, storage.RoomAdvice)
 		}
@@ -211,5 +212,5 @@ func (t *Table) CheckFit(c *pb.LogCommand, added, total int) error {
 func (t *Table) Fit() []uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.DeleteFunc(t.live(), func(id uint64) bool { return t.roomOf(id).GetDisk() != pb.Room_ROOMY })
+	return slices.DeleteFunc(t.live(), func(id uint64) bool { return t.roomOf(id).GetDisk() != peerpb.Room_ROOMY })
 }

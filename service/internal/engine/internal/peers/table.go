@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 const (
@@ -52,11 +53,11 @@ type Options struct {
 	Rack                                     string
 	ReplicationFactor                        int
 	ScrubRate                                int64
-	Access                                   interface{ Access() *pb.Access }
+	Access                                   interface{ Access() *peerpb.Access }
 }
 
 // OwnAccess returns nil for a member without clients.
-func (o Options) OwnAccess() *pb.Access {
+func (o Options) OwnAccess() *peerpb.Access {
 	if o.Access == nil {
 		return nil
 	}
@@ -86,22 +87,22 @@ type Table struct {
 		meta      *pb.Roster    // its rosters.MetaRoster
 		rotation  []uint64      // and its rosters.Rotation
 		moved     []*pb.Peer    // as of the last tick
-		leads     *pb.Leads     // of this member
+		leads     *peerpb.Leads // of this member
 		heardLead chan struct{} // is closed when those of another one change; may be nil
 		inviter   *pb.Peer      // the last member that has told this one to join or to rejoin; may be nil
 		contacts  map[uint64]*contact
-		room      *pb.Room // of this member; replaced, never changed
-		fullFor   int      // ticks
-		shortFor  int      // ticks
-		offline   bool     // it drops all packets, during a takeover
-		promoting int      // running calls of Promote
-		eager     int      // until this tick, it campaigns without the election timeout
+		room      *peerpb.Room // of this member; replaced, never changed
+		fullFor   int          // ticks
+		shortFor  int          // ticks
+		offline   bool         // it drops all packets, during a takeover
+		promoting int          // running calls of Promote
+		eager     int          // until this tick, it campaigns without the election timeout
 
-		keys        *pb.KeyIds // of this member; replaced, never changed
-		keyWarnings []string   // that it has logged
+		keys        *peerpb.KeyIds // of this member; replaced, never changed
+		keyWarnings []string       // that it has logged
 
-		access         *pb.Access // of this member; replaced, never changed
-		accessWarnings []string   // that it has logged
+		access         *peerpb.Access // of this member; replaced, never changed
+		accessWarnings []string       // that it has logged
 	}
 }
 
@@ -119,12 +120,12 @@ func New(life context.Context, dir *storage.Dir, o Options, deliver func([]raft.
 
 // contact is what a member knows about another one, beside the roster.
 type contact struct {
-	heard   *pb.Hello // the last one that it has sent; nil if there was none
-	heardAt int       // a tick
-	hello   *pb.Hello // the last one for it
-	gone    bool      // it is removed, and no group here has a seat for it
-	quiet   int       // no warning about it before this tick
-	beatAt  int       // the last tick in which it has led this member in some group, or followed it
+	heard   *peerpb.Hello // the last one that it has sent; nil if there was none
+	heardAt int           // a tick
+	hello   *peerpb.Hello // the last one for it
+	gone    bool          // it is removed, and no group here has a seat for it
+	quiet   int           // no warning about it before this tick
+	beatAt  int           // the last tick in which it has led this member in some group, or followed it
 
 	silences uint64 // each has ended a bond
 
@@ -178,7 +179,7 @@ func (t *Table) Peer(id uint64) *pb.Peer {
 }
 
 // Heard returns the last hello of a member, or nil. It reports whether that member has left for good.
-func (t *Table) Heard(id uint64) (last *pb.Hello, gone bool) {
+func (t *Table) Heard(id uint64) (last *peerpb.Hello, gone bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.contact(id).heard, t.contact(id).gone
@@ -334,7 +335,7 @@ func (t *Table) Tick(trouble error) (now int, p raft.Policy) {
 	}
 	if p.Roster != nil && !t.options.Manual {
 		p.Rotation = t.mu.rotation
-		p.Willing = !p.Resign && t.mu.ticks >= calmTicks && !t.Behind() && t.mu.room.Disk == pb.Room_ROOMY && trouble == nil
+		p.Willing = !p.Resign && t.mu.ticks >= calmTicks && !t.Behind() && t.mu.room.Disk == peerpb.Room_ROOMY && trouble == nil
 	}
 	return t.mu.ticks, p
 }

@@ -5,11 +5,11 @@ import (
 	"errors"
 
 	"github.com/tidemark/tidemark/service/compact"
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/partition/committed"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
 	"github.com/tidemark/tidemark/service/internal/entry"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -119,12 +119,12 @@ func (p *Replica) StagedBytes() int64 { return p.copier.stagedBytes.Load() }
 func (p *Replica) CopyIsPaused() bool { return p.copier.paused.Load() || p.Group.CopyIsPaused() }
 
 // ReadChunk answers the runCopier of another member. The replica must have runs.
-func (p *Replica) ReadChunk(req *pb.CopyRuns) (*pb.RunRecords, error) {
+func (p *Replica) ReadChunk(req *peerpb.CopyRuns) (*peerpb.RunRecords, error) {
 	p.truncation.extend()
 	chunk, err := p.Runs().Chunk(req.From, req.End, cmp.Or(p.host.ChunkSize, defaultChunkSize))
-	records := &pb.RunRecords{Next: chunk.Next, Start: chunk.Start, Seen: p.LastSeenByRuns()}
+	records := &peerpb.RunRecords{Next: chunk.Next, Start: chunk.Start, Seen: p.LastSeenByRuns()}
 	for _, r := range chunk.Records {
-		records.Records = append(records.Records, &pb.RunRecord{First: r.First, End: r.End, Data: r.Data})
+		records.Records = append(records.Records, &peerpb.RunRecord{First: r.First, End: r.End, Data: r.Data})
 	}
 	return records, p.Explain(err)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/partition/committed"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 const (
@@ -110,11 +111,11 @@ func (c *runCopier) fetch(ctx context.Context, job runCopy, offset uint64) (comp
 }
 
 // request calls ReadChunk on the source.
-func (c *runCopier) request(ctx context.Context, job runCopy, offset uint64) (*pb.RunRecords, error) {
+func (c *runCopier) request(ctx context.Context, job runCopy, offset uint64) (*peerpb.RunRecords, error) {
 	ctx, cancel := context.WithTimeout(ctx, chunkTimeout)
 	defer cancel()
-	want := &pb.CopyRuns{Group: c.group.ID, From: offset, End: job.snapshot.Next}
-	response, err := c.host.Peers.Call(ctx, job.source, &pb.PeerRequest{Request: &pb.PeerRequest_CopyRuns{CopyRuns: want}})
+	want := &peerpb.CopyRuns{Group: c.group.ID, From: offset, End: job.snapshot.Next}
+	response, err := c.host.Peers.Call(ctx, job.source, &peerpb.PeerRequest{Request: &peerpb.PeerRequest_CopyRuns{CopyRuns: want}})
 	return response.GetRunRecords(), err
 }
 

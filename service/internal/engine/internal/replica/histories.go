@@ -6,6 +6,7 @@ import (
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // ReportTimeout is how long a member waits for another one to describe itself.
@@ -14,10 +15,10 @@ const ReportTimeout = time.Second
 // Histories is what another member says about its committed entries. An older release says nothing.
 type Histories struct {
 	From     *pb.Peer
-	Groups   map[uint64]*pb.GroupHistory // by id
-	Diverged []uint64                    // the groups that have diverged there
-	Same     bool                        // its histories have the digest of the request, so it has sent no groups
-	Late     bool                        // it has not answered in time
+	Groups   map[uint64]*peerpb.GroupHistory // by id
+	Diverged []uint64                        // the groups that have diverged there
+	Same     bool                            // its histories have the digest of the request, so it has sent no groups
+	Late     bool                            // it has not answered in time
 }
 
 // Of returns the history of a group. It is empty if the member has sent none.
@@ -31,7 +32,7 @@ func (h *Host) AskHistories(digestFor func(member uint64) uint64) []Histories {
 		if other.Id == h.Peers.Self().Id {
 			continue
 		}
-		req := new(pb.Histories)
+		req := new(peerpb.Histories)
 		if digestFor != nil {
 			req.Digest = digestFor(other.Id)
 		}
@@ -40,14 +41,14 @@ func (h *Host) AskHistories(digestFor func(member uint64) uint64) []Histories {
 	return answers
 }
 
-func (h *Host) askHistoriesOf(other *pb.Peer, req *pb.Histories) Histories {
+func (h *Host) askHistoriesOf(other *pb.Peer, req *peerpb.Histories) Histories {
 	ctx, cancel := context.WithTimeout(h.Life, ReportTimeout)
 	defer cancel()
-	response, _ := h.Peers.Call(ctx, other.Id, &pb.PeerRequest{Request: &pb.PeerRequest_Histories{Histories: req}})
+	response, _ := h.Peers.Call(ctx, other.Id, &peerpb.PeerRequest{Request: &peerpb.PeerRequest_Histories{Histories: req}})
 	got := response.GetHistories()
 	answer := Histories{
 		From:     other,
-		Groups:   map[uint64]*pb.GroupHistory{},
+		Groups:   map[uint64]*peerpb.GroupHistory{},
 		Diverged: got.GetStopped(),
 		Same:     got.GetDigest() != 0,
 		Late:     ctx.Err() != nil,

@@ -12,13 +12,14 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/internal/entry"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
 // Remote is a partition of which this member has no whole replica. It implements partition.Managed, and
 // sends its callers to a member that has one.
 type Remote struct {
-	Report atomic.Pointer[pb.GroupReport] // the last one of a member that has the partition
+	Report atomic.Pointer[peerpb.GroupReport] // the last one of a member that has the partition
 
 	host *Host
 	slot logs.Slot

@@ -3,7 +3,7 @@ package storage
 import (
 	"errors"
 
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -19,14 +19,14 @@ type Guards struct {
 const allowAll = `{"rules": [{"principals": ["*"], "actions": ["*"], "logs": ["*"], "effect": "allow"}]}`
 
 // GuardsOf returns the guards of a server with that access, which may be nil.
-func GuardsOf(a *pb.Access) Guards {
+func GuardsOf(a *peerpb.Access) Guards {
 	return Guards{Credentials: a.GetTokens() != 0 || a.GetClientCas() != 0, ACL: a.GetAcl() != 0}
 }
 
 // CheckGuards refuses a member that has lost a guard. It needs the identity.
 //
 // AllowAnonymous lets a member give up its credentials, but not its ACL: the rules are then all that limits a stranger.
-func (d *Dir) CheckGuards(a *pb.Access) error {
+func (d *Dir) CheckGuards(a *peerpb.Access) error {
 	id, now := d.Identity(), GuardsOf(a)
 	if a == nil || id.MemberID == 0 {
 		return nil
@@ -44,7 +44,7 @@ func (d *Dir) CheckGuards(a *pb.Access) error {
 }
 
 // RememberGuards saves the guards for the next CheckGuards. It logs a failure.
-func (d *Dir) RememberGuards(a *pb.Access) {
+func (d *Dir) RememberGuards(a *peerpb.Access) {
 	d.saving.Lock()
 	defer d.saving.Unlock()
 	id := *d.Identity()

@@ -16,6 +16,7 @@ import (
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/gate"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -183,14 +184,14 @@ func (g Gauge) Spare() int64 { return g.Free - g.Reserve - g.Margin }
 // SpareToFinish is Spare for the copies that run. It is larger, since their sizes were estimates.
 func (g Gauge) SpareToFinish() int64 { return g.Spare() + g.Margin/2 }
 
-func (g Gauge) Level() pb.Room_Disk {
+func (g Gauge) Level() peerpb.Room_Disk {
 	switch {
 	case g.Free < g.Floor:
-		return pb.Room_FULL
+		return peerpb.Room_FULL
 	case g.Free < g.Reserve:
-		return pb.Room_SHORT
+		return peerpb.Room_SHORT
 	}
-	return pb.Room_ROOMY
+	return peerpb.Room_ROOMY
 }
 
 // GrowBallast gives the ballast of a member its size, as far as half of the floor stays free.

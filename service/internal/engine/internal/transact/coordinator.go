@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -31,7 +32,7 @@ type Config struct {
 	UseLevel func() error                // see rosters.Transactions
 
 	// Call asks another member, whose coordinator gets it in [Answer].
-	Call func(ctx context.Context, member uint64, call *pb.TransactionCall) (*pb.TransactionAnswer, error)
+	Call func(ctx context.Context, member uint64, call *peerpb.TransactionCall) (*peerpb.TransactionAnswer, error)
 }
 
 // A Coordinator runs on every server. Only that of the meta log's leader changes transactions: on any other one,
@@ -224,20 +225,20 @@ func (c *Coordinator) Unfinished() []*pb.Transactor { return c.table.Unfinished(
 func (c *Coordinator) Pending(group string) []*pb.GroupOffset { return c.table.Pending(group) }
 
 // Answer answers the call of another member.
-func Answer(c *Coordinator, call *pb.TransactionCall) *pb.TransactionAnswer {
+func Answer(c *Coordinator, call *peerpb.TransactionCall) *peerpb.TransactionAnswer {
 	return c.answer(c.life, call)
 }
 
-func (c *Coordinator) answer(ctx context.Context, call *pb.TransactionCall) *pb.TransactionAnswer {
-	answer := new(pb.TransactionAnswer)
+func (c *Coordinator) answer(ctx context.Context, call *peerpb.TransactionCall) *peerpb.TransactionAnswer {
+	answer := new(peerpb.TransactionAnswer)
 	var err error
 	switch call.Action {
-	case pb.TransactionCall_ADD:
+	case peerpb.TransactionCall_ADD:
 		p := transactors.Producer{Name: call.Name, ID: call.Producer.GetId(), Epoch: call.Producer.GetEpoch()}
 		err = c.add(ctx, p, transactors.Addition{Partitions: call.Partitions})
-	case pb.TransactionCall_ABORT:
+	case peerpb.TransactionCall_ABORT:
 		err = c.abortByNumber(ctx, call.Number)
-	case pb.TransactionCall_COMMIT_MARKERS, pb.TransactionCall_ABORT_MARKERS:
+	case peerpb.TransactionCall_COMMIT_MARKERS, peerpb.TransactionCall_ABORT_MARKERS:
 		answer.Unmarked, err = c.markHere(ctx, call)
 	default:
 		err = errors.New("this version does not know the request")
@@ -250,8 +251,8 @@ func (c *Coordinator) answer(ctx context.Context, call *pb.TransactionCall) *pb.
 }
 
 // ask makes a call to a leader, which may be this server.
-func (c *Coordinator) ask(ctx context.Context, leader partition.Leader, call *pb.TransactionCall) (*pb.TransactionAnswer, error) {
-	var answer *pb.TransactionAnswer
+func (c *Coordinator) ask(ctx context.Context, leader partition.Leader, call *peerpb.TransactionCall) (*peerpb.TransactionAnswer, error) {
+	var answer *peerpb.TransactionAnswer
 	if leader.Here {
 		answer = c.answer(ctx, call)
 	} else {

@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/internal/entry"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -79,10 +80,10 @@ func (c *Coordinator) Join(ctx context.Context, p transactors.Producer, partitio
 		return err
 	}
 	producer := &pb.ProducerEpoch{Id: p.ID, Epoch: p.Epoch}
-	return c.askCoordinator(ctx, &pb.TransactionCall{Action: pb.TransactionCall_ADD, Name: p.Name, Producer: producer, Partitions: missing})
+	return c.askCoordinator(ctx, &peerpb.TransactionCall{Action: peerpb.TransactionCall_ADD, Name: p.Name, Producer: producer, Partitions: missing})
 }
 
-func (c *Coordinator) askCoordinator(ctx context.Context, call *pb.TransactionCall) error {
+func (c *Coordinator) askCoordinator(ctx context.Context, call *peerpb.TransactionCall) error {
 	leader := c.config.Leader()
 	if leader.Peer == nil {
 		return leader.Err(storage.MetaName)
@@ -118,7 +119,7 @@ func (c *Coordinator) Append(ctx context.Context, name string, to Partition, b e
 }
 
 // markHere appends the markers of a call, and returns the partitions for which that has not succeeded.
-func (c *Coordinator) markHere(ctx context.Context, call *pb.TransactionCall) (unmarked []uint64, err error) {
+func (c *Coordinator) markHere(ctx context.Context, call *peerpb.TransactionCall) (unmarked []uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if c.table.Counter() < call.Decision {
@@ -133,7 +134,7 @@ func (c *Coordinator) markHere(ctx context.Context, call *pb.TransactionCall) (u
 		Producer: entry.Producer{ID: call.Producer.GetId(), Epoch: call.Producer.GetEpoch()},
 		Number:   call.Number,
 		Decision: call.Decision,
-		Commit:   call.Action == pb.TransactionCall_COMMIT_MARKERS,
+		Commit:   call.Action == peerpb.TransactionCall_COMMIT_MARKERS,
 	}
 	tickets := make([]partition.Ticket, len(call.Partitions))
 	failures := make([]error, len(call.Partitions))
@@ -198,7 +199,7 @@ func (c *Coordinator) AbortAt(ctx context.Context, at Partition, p entry.Produce
 			return transactors.Fenced.Of(reason.New(reason.Fenced, "%s: the transaction of producer %d has epoch %d, not %d",
 				log.Name, p.ID, open.Producer.Epoch, p.Epoch))
 		}
-		return c.askCoordinator(ctx, &pb.TransactionCall{Action: pb.TransactionCall_ABORT, Number: open.Number})
+		return c.askCoordinator(ctx, &peerpb.TransactionCall{Action: peerpb.TransactionCall_ABORT, Number: open.Number})
 	}
 	return transactors.WrongState.Of(reason.New(reason.Conflict, "%s: producer %d has no open transaction", log.Name, p.ID))
 }

@@ -11,6 +11,7 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/transactors"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -140,17 +141,17 @@ func (c *Coordinator) leaderOf(group uint64) (partition.Leader, error) {
 }
 
 func (c *Coordinator) markShare(t *pb.Transactor, s *share) {
-	call := &pb.TransactionCall{
-		Action:     pb.TransactionCall_ABORT_MARKERS,
+	call := &peerpb.TransactionCall{
+		Action:     peerpb.TransactionCall_ABORT_MARKERS,
 		Producer:   t.MarkedAs,
 		Number:     t.Number,
 		Decision:   t.Decision,
 		Partitions: s.groups,
 	}
 	if transactors.IsCommitted(t) {
-		call.Action = pb.TransactionCall_COMMIT_MARKERS
+		call.Action = peerpb.TransactionCall_COMMIT_MARKERS
 	}
-	var answer *pb.TransactionAnswer
+	var answer *peerpb.TransactionAnswer
 	answer, s.err = c.ask(c.life, s.leader, call)
 	s.unmarked = answer.GetUnmarked()
 	if s.err != nil && len(s.unmarked) == 0 {

@@ -9,6 +9,7 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/takeovers"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -55,7 +56,7 @@ func NextVersion(r *pb.Roster) *pb.Command {
 }
 
 // AddMember adds the server that a request names to r, and reports whether it has.
-func AddMember(r *pb.Roster, req *pb.AddMemberRequest, newcomer *pb.Identify) (bool, error) {
+func AddMember(r *pb.Roster, req *pb.AddMemberRequest, newcomer *peerpb.Identify) (bool, error) {
 	p := proto.CloneOf(newcomer.Peer)
 	old, noSuchMember := PeerByName(r, req.Id)
 	listed := noSuchMember == nil

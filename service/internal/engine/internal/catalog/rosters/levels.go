@@ -5,6 +5,7 @@ import (
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -37,7 +38,7 @@ func (l Level) String() string {
 // A removed member gets commands until it has lost its seat in the meta log, so it counts until then.
 // heard returns the last hello of a member, or nil. An older version does not lower its level in the
 // roster, so its hello counts too.
-func UseLevel(r *pb.Roster, l Level, metaSeats *pb.Seats, heard func(id uint64) *pb.Hello) (*pb.Command, error) {
+func UseLevel(r *pb.Roster, l Level, metaSeats *pb.Seats, heard func(id uint64) *peerpb.Hello) (*pb.Command, error) {
 	if Level(r.Level) >= l {
 		return nil, nil
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/member/decide"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/member/probe"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/replica"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -69,7 +70,7 @@ func (m *Membership) SetRole(ctx context.Context, name string, role pb.Peer_Role
 }
 
 // identify asks the server that a request names who it is.
-func (m *Membership) identify(ctx context.Context, req *pb.AddMemberRequest) (*pb.Identify, error) {
+func (m *Membership) identify(ctx context.Context, req *pb.AddMemberRequest) (*peerpb.Identify, error) {
 	if err := rosters.CheckName(req.Id); err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/member/probe"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/member/repair"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/replica"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -60,7 +61,7 @@ func (r *Reporter) Describe(ctx context.Context, status *pb.Status) {
 }
 
 // Report returns this member's part of another member's status. Its hellos tell only of a lack of bytes.
-func (r *Reporter) Report() *pb.Report {
+func (r *Reporter) Report() *peerpb.Report {
 	report := r.ownReport()
 	if err := r.Host.Dir.Space.HiddenShortage(); err != nil {
 		report.Warnings = append(report.Warnings, fmt.Sprintf("on %s, %s", r.Host.Dir.Name, reason.InfoOf(err).Message))
@@ -70,14 +71,14 @@ func (r *Reporter) Report() *pb.Report {
 
 // ownReport returns this member's part of the status. If the member is behind, it waits briefly.
 // So the status is good right after a member has joined.
-func (r *Reporter) ownReport() *pb.Report {
+func (r *Reporter) ownReport() *peerpb.Report {
 	ctx, cancel := context.WithTimeout(r.Host.Life, catchUpWait)
 	defer cancel()
 	err := r.Host.Await(ctx, func() bool { return !r.Host.Peers.Behind() })
 
-	report := &pb.Report{Behind: err != nil, Warnings: append(r.fileWarnings(), r.pauseWarnings()...)}
+	report := &peerpb.Report{Behind: err != nil, Warnings: append(r.fileWarnings(), r.pauseWarnings()...)}
 	for _, g := range r.Host.Loop.Survey() {
-		report.Groups = append(report.Groups, &pb.GroupReport{Group: g.Group, Term: g.Term, Leader: g.Leader, Applied: g.Applied})
+		report.Groups = append(report.Groups, &peerpb.GroupReport{Group: g.Group, Term: g.Term, Leader: g.Leader, Applied: g.Applied})
 	}
 	return report
 }

@@ -18,11 +18,11 @@ import (
 	"strings"
 	"sync"
 
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/takeovers"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/member/hosted"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/replica"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // Each call opens a connection. So the pause between two audits doubles while no member comes, goes or catches up.
@@ -145,8 +145,8 @@ func (a *Auditor) compareHistories() (warnings []string, marks int) {
 }
 
 // Answer answers the audit of another member. If the digest is that of this member too, it sends no histories.
-func (a *Auditor) Answer(hello *pb.Hello, digest uint64) (*pb.Histories, error) {
-	answer := new(pb.Histories)
+func (a *Auditor) Answer(hello *peerpb.Hello, digest uint64) (*peerpb.Histories, error) {
+	answer := new(peerpb.Histories)
 	accounts := a.host.Loop.Accounts()
 	if digestOf(accounts, hello.From.Id) == digest {
 		answer.Digest = digest

@@ -3,8 +3,8 @@ package audit
 import (
 	"slices"
 
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // isShared reports whether another member should have the group too.
@@ -14,12 +14,12 @@ func isShared(a raft.Account, other uint64) bool {
 }
 
 // sharedHistories returns the histories that another member can compare with its own.
-func sharedHistories(accounts []raft.Account, other uint64) (all []*pb.GroupHistory) {
+func sharedHistories(accounts []raft.Account, other uint64) (all []*peerpb.GroupHistory) {
 	for _, a := range accounts {
 		if !isShared(a, other) {
 			continue
 		}
-		g := &pb.GroupHistory{Group: a.Group, History: a.History.Message(), Last: a.Last}
+		g := &peerpb.GroupHistory{Group: a.Group, History: a.History.Message(), Last: a.Last}
 		if a.Leads {
 			g.Leads = a.Term
 		}

@@ -8,6 +8,7 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/rosters"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // AmendIfDue begins to commit an amendment, if one is due and the meta log has a leader. It does not wait.
@@ -55,7 +56,7 @@ func (d *Decider) UseLevel(level rosters.Level) error {
 	if err != nil {
 		return err
 	}
-	heard := func(id uint64) *pb.Hello {
+	heard := func(id uint64) *peerpb.Hello {
 		hello, _ := d.host.Peers.Heard(id)
 		return hello
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/replica"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/internal/gate"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -35,8 +36,8 @@ type Groups struct {
 
 	mu struct { // is locked before the host's Backlog and Lifetime
 		sync.Mutex
-		working    bool      // the goroutine runs
-		invitation *pb.Hello // for the next pass
+		working    bool          // the goroutine runs
+		invitation *peerpb.Hello // for the next pass
 
 		// The results of the passes.
 		shortage      error
@@ -77,7 +78,7 @@ func (g *Groups) Close() error {
 }
 
 // Invite takes a hello that tells this server to join, or tells it of a newer takeover. The next pass acts on it.
-func (g *Groups) Invite(hello *pb.Hello) {
+func (g *Groups) Invite(hello *peerpb.Hello) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.mu.invitation = cmp.Or(hello, g.mu.invitation)
@@ -111,7 +112,7 @@ func (g *Groups) work() {
 }
 
 // takeWork reports whether another pass is due. If none is, the goroutine counts as ended.
-func (g *Groups) takeWork() (invitation *pb.Hello, due bool) {
+func (g *Groups) takeWork() (invitation *peerpb.Hello, due bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	requested := g.host.Backlog.TakeRequest()
@@ -121,7 +122,7 @@ func (g *Groups) takeWork() (invitation *pb.Hello, due bool) {
 	return invitation, g.mu.working
 }
 
-func (g *Groups) pass(invitation *pb.Hello) error {
+func (g *Groups) pass(invitation *peerpb.Hello) error {
 	if invitation != nil {
 		if err := g.acceptInvitation(invitation); err != nil {
 			return err

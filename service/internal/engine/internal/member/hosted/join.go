@@ -12,11 +12,12 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/takeovers"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // acceptInvitation joins the cluster that has added this server, or rejoins it after a takeover.
 // The caller holds changing.
-func (g *Groups) acceptInvitation(hello *pb.Hello) error {
+func (g *Groups) acceptInvitation(hello *peerpb.Hello) error {
 	logger := g.host.Dir.Logger
 	id := *g.host.Dir.Identity()
 	known := id.Takeover

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/moves"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 const censusTimeout = 3 * time.Second
@@ -38,7 +38,7 @@ func (p *Prober) Census(ctx context.Context, view logs.View, match func(logs.Slo
 
 	ctx, cancel := context.WithTimeout(ctx, censusTimeout)
 	defer cancel()
-	reports := p.Probe(ctx, live, func(member uint64) *pb.Probe { return &pb.Probe{Groups: asked[member]} })
+	reports := p.Probe(ctx, live, func(member uint64) *peerpb.Probe { return &peerpb.Probe{Groups: asked[member]} })
 	for member, report := range reports {
 		addReport(&census, member, asked[member], report)
 	}
@@ -54,7 +54,7 @@ func (p *Prober) CensusForPlan(ctx context.Context) (moves.Census, error) {
 }
 
 // addReport enters the answer of a member that was asked about some groups.
-func addReport(census *moves.Census, member uint64, asked []uint64, report *pb.Report) {
+func addReport(census *moves.Census, member uint64, asked []uint64, report *peerpb.Report) {
 	spare := int64(moves.Unlimited)
 	if report.Spare != nil {
 		spare = *report.Spare

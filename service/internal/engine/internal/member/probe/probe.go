@@ -9,10 +9,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/member/hosted"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/replica"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // MaxBarriers is the number of raft barriers that one task runs at a time.
@@ -31,45 +31,45 @@ func New(host *replica.Host, groups *hosted.Groups, set *logset.Set) *Prober {
 }
 
 // Probe sends each of the members its request.
-func (p *Prober) Probe(ctx context.Context, members []uint64, request func(member uint64) *pb.Probe) Reports {
-	return gather(members, func(member uint64) *pb.Report {
+func (p *Prober) Probe(ctx context.Context, members []uint64, request func(member uint64) *peerpb.Probe) Reports {
+	return gather(members, func(member uint64) *peerpb.Report {
 		if member == p.host.Peers.Self().Id {
 			return p.AnswerProbe(request(member))
 		}
-		return p.call(ctx, member, &pb.PeerRequest{Request: &pb.PeerRequest_Probe{Probe: request(member)}})
+		return p.call(ctx, member, &peerpb.PeerRequest{Request: &peerpb.PeerRequest_Probe{Probe: request(member)}})
 	})
 }
 
 // StatusReports asks the live members for their parts of the status. own returns that of this member.
-func (p *Prober) StatusReports(ctx context.Context, own func() *pb.Report) Reports {
-	return gather(p.host.Peers.Live(), func(member uint64) *pb.Report {
+func (p *Prober) StatusReports(ctx context.Context, own func() *peerpb.Report) Reports {
+	return gather(p.host.Peers.Live(), func(member uint64) *peerpb.Report {
 		if member == p.host.Peers.Self().Id {
 			return own()
 		}
-		return p.call(ctx, member, &pb.PeerRequest{Request: &pb.PeerRequest_Report{Report: new(pb.Report)}})
+		return p.call(ctx, member, &peerpb.PeerRequest{Request: &peerpb.PeerRequest_Report{Report: new(peerpb.Report)}})
 	})
 }
 
 // Claim tells each member to ask for the leadership of its groups. A nil list means all groups.
 func (p *Prober) Claim(ctx context.Context, groups GroupsByMember) {
-	gather(groups.Members(), func(member uint64) *pb.Report {
-		claim := &pb.Claim{Groups: groups[member]}
+	gather(groups.Members(), func(member uint64) *peerpb.Report {
+		claim := &peerpb.Claim{Groups: groups[member]}
 		if member == p.host.Peers.Self().Id {
 			return p.AnswerClaim(claim)
 		}
-		return p.call(ctx, member, &pb.PeerRequest{Request: &pb.PeerRequest_Claim{Claim: claim}})
+		return p.call(ctx, member, &peerpb.PeerRequest{Request: &peerpb.PeerRequest_Claim{Claim: claim}})
 	})
 }
 
 // call returns nil if the member does not answer.
-func (p *Prober) call(ctx context.Context, member uint64, req *pb.PeerRequest) *pb.Report {
+func (p *Prober) call(ctx context.Context, member uint64, req *peerpb.PeerRequest) *peerpb.Report {
 	response, _ := p.host.Peers.Call(ctx, member, req)
 	return response.GetReport()
 }
 
 // gather calls ask for all members at the same time.
-func gather(members []uint64, ask func(member uint64) *pb.Report) Reports {
-	answers := make([]*pb.Report, len(members))
+func gather(members []uint64, ask func(member uint64) *peerpb.Report) Reports {
+	answers := make([]*peerpb.Report, len(members))
 	var calls sync.WaitGroup
 	for i, member := range members {
 		calls.Go(func() { answers[i] = ask(member) })
@@ -85,14 +85,14 @@ func gather(members []uint64, ask func(member uint64) *pb.Report) Reports {
 }
 
 // AnswerClaim is the other end of Claim.
-func (p *Prober) AnswerClaim(req *pb.Claim) *pb.Report {
+func (p *Prober) AnswerClaim(req *peerpb.Claim) *peerpb.Report {
 	p.host.Loop.Claim(req.Groups)
-	return new(pb.Report)
+	return new(peerpb.Report)
 }
 
 // AnswerProbe is the other end of Probe. It leaves out a group that does not work here, or whose barrier fails.
-func (p *Prober) AnswerProbe(req *pb.Probe) *pb.Report {
-	described := make([]*pb.GroupReport, len(req.Groups))
+func (p *Prober) AnswerProbe(req *peerpb.Probe) *peerpb.Report {
+	described := make([]*peerpb.GroupReport, len(req.Groups))
 	var barriers errgroup.Group
 	barriers.SetLimit(MaxBarriers)
 	for i, group := range req.Groups {
@@ -113,8 +113,8 @@ func (p *Prober) AnswerProbe(req *pb.Probe) *pb.Report {
 	}
 	barriers.Wait()
 
-	report := &pb.Report{
-		Groups:     slices.DeleteFunc(described, func(g *pb.GroupReport) bool { return g == nil }),
+	report := &peerpb.Report{
+		Groups:     slices.DeleteFunc(described, func(g *peerpb.GroupReport) bool { return g == nil }),
 		AppendedMs: map[uint64]int64{},
 	}
 	if gauge, known := p.host.Dir.Space.Gauge(); known { // after the sizes, so that no byte of a copy is missing from both
@@ -130,12 +130,12 @@ func (p *Prober) AnswerProbe(req *pb.Probe) *pb.Report {
 }
 
 // describe returns nil for a replica that refuses calls.
-func describe(own *replica.Replica, req *pb.Probe) *pb.GroupReport {
+func describe(own *replica.Replica, req *peerpb.Probe) *peerpb.GroupReport {
 	stats := own.Log.Stats() // of its own files, even while it is joining
 	if stats.Err != nil {
 		return nil
 	}
-	report := &pb.GroupReport{
+	report := &peerpb.GroupReport{
 		Group:         own.Group.ID,
 		Start:         stats.Start,
 		HighWatermark: stats.HighWatermark,

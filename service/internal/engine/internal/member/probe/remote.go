@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/replica"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 const producersTimeout = 3 * time.Second
@@ -33,12 +33,12 @@ func (p *Prober) Refresh(ctx context.Context, all []*logset.Log, want func(*logs
 			asked.Add(holder.Id, group)
 		}
 	}
-	before := map[ReplicaKey]*pb.GroupReport{}
+	before := map[ReplicaKey]*peerpb.GroupReport{}
 	for key, remote := range remotes {
 		before[key] = remote.Report.Load()
 	}
-	reports := p.Probe(ctx, asked.Members(), func(member uint64) *pb.Probe {
-		return &pb.Probe{Groups: asked[member], Barrier: barrier}
+	reports := p.Probe(ctx, asked.Members(), func(member uint64) *peerpb.Probe {
+		return &peerpb.Probe{Groups: asked[member], Barrier: barrier}
 	})
 	answers := reports.ByReplica()
 	for key, remote := range remotes {
@@ -48,7 +48,7 @@ func (p *Prober) Refresh(ctx context.Context, all []*logset.Log, want func(*logs
 
 // replaceReport replaces old by answer. Both may be nil. Another caller may have stored a report meanwhile, and
 // may be about to read it. Only a newer one replaces that.
-func replaceReport(remote *replica.Remote, old, answer *pb.GroupReport) {
+func replaceReport(remote *replica.Remote, old, answer *peerpb.GroupReport) {
 	for {
 		replaced := remote.Report.CompareAndSwap(old, answer)
 		if replaced || answer == nil {
@@ -70,7 +70,7 @@ func (p *Prober) NoteAppendsElsewhere(lastMs map[uint64]int64) {
 	ctx, cancel := context.WithTimeout(p.host.Life, producersTimeout)
 	defer cancel()
 	ids := slices.Sorted(maps.Keys(lastMs))
-	reports := p.Probe(ctx, p.host.Peers.Live(), func(uint64) *pb.Probe { return &pb.Probe{Producers: ids} })
+	reports := p.Probe(ctx, p.host.Peers.Live(), func(uint64) *peerpb.Probe { return &peerpb.Probe{Producers: ids} })
 	for _, report := range reports {
 		for id, ms := range report.AppendedMs {
 			lastMs[id] = max(lastMs[id], ms)

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 // GroupsByMember has the ids of some groups, for each member that is to be asked about them.
@@ -17,14 +17,14 @@ func (g GroupsByMember) Add(member, group uint64) { g[member] = append(g[member]
 func (g GroupsByMember) Members() []uint64 { return slices.Sorted(maps.Keys(g)) }
 
 // Reports has a report for each member that has answered, by its id.
-type Reports map[uint64]*pb.Report
+type Reports map[uint64]*peerpb.Report
 
 // ReplicaKey names the replica of a group on a member.
 type ReplicaKey struct{ Member, Group uint64 }
 
 // ByReplica returns what the reports say about groups.
-func (r Reports) ByReplica() map[ReplicaKey]*pb.GroupReport {
-	all := map[ReplicaKey]*pb.GroupReport{}
+func (r Reports) ByReplica() map[ReplicaKey]*peerpb.GroupReport {
+	all := map[ReplicaKey]*peerpb.GroupReport{}
 	for member, report := range r {
 		for _, g := range report.Groups {
 			all[ReplicaKey{member, g.Group}] = g

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/member/hosted"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/member/probe"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/replica"
+	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
 )
 
 const (
@@ -100,8 +101,8 @@ func (r *Repairer) confirm(ctx context.Context, candidates []candidate) (confirm
 	for _, c := range candidates {
 		asked.Add(c.leader, c.Group())
 	}
-	reports := r.prober.Probe(ctx, asked.Members(), func(leader uint64) *pb.Probe {
-		return &pb.Probe{Groups: asked[leader], Barrier: true}
+	reports := r.prober.Probe(ctx, asked.Members(), func(leader uint64) *peerpb.Probe {
+		return &peerpb.Probe{Groups: asked[leader], Barrier: true}
 	})
 	passed := reports.ByReplica()
 	for _, c := range candidates {
