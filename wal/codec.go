@@ -59,6 +59,8 @@ type Key = codec.Key
 //
 //	openssl rand -hex 32 >> FILE
 //
+// The file is in UTF-8, with or without a byte-order mark. Its lines end in LF or CRLF.
+//
 // The function syncs the file, so that a power loss does not take a new key. It reads a pipe only once.
 func KeyFile(path string) func() ([]Key, error) { return codec.KeyFile(path) }
 

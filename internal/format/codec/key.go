@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -28,6 +27,11 @@ const maxKeyFile = 1 << 20
 
 // KeyFile is wal.KeyFile.
 func KeyFile(path string) func() ([]Key, error) {
+	return DecodedKeyFile(path, func(data []byte) ([]byte, error) { return data, nil })
+}
+
+// DecodedKeyFile is like [KeyFile], but decode first turns the bytes of the file into UTF-8.
+func DecodedKeyFile(path string, decode func([]byte) ([]byte, error)) func() ([]Key, error) {
 	var mu sync.Mutex
 	var piped []Key // a pipe has its bytes only once
 	return func() ([]Key, error) {
@@ -43,7 +47,14 @@ func KeyFile(path string) func() ([]Key, error) {
 		if err != nil {
 			return nil, err
 		}
-		keys, err := parseKeys(data)
+		if len(data) > maxKeyFile {
+			return nil, fmt.Errorf("%s has more than %d bytes, and so is no key file", path, maxKeyFile)
+		}
+		text, err := decode(data)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+		keys, err := parseKeys(text)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
@@ -77,15 +88,18 @@ func readDurable(path string) (data []byte, regular bool, err error) {
 // parseKeys returns the keys in a file. No error quotes the file.
 func parseKeys(data []byte) (keys []Key, err error) {
 	const want = "want 64 hexadecimal digits: convert a key in another form, or make one with: openssl rand -hex 32"
-	if len(data) > maxKeyFile {
-		return nil, fmt.Errorf("the file has more than %d bytes, and so is no key file", maxKeyFile)
+	if bytes.IndexByte(data, 0) >= 0 {
+		return nil, fmt.Errorf("the file has a zero byte, so it is binary or in UTF-16: save it as UTF-8; for a key, %s", want)
 	}
-	if data, err = human.Text(data); err != nil {
-		return nil, fmt.Errorf("%w; for a key, %s", err, want)
-	}
+	data = bytes.TrimPrefix(data, []byte("\ufeff"))
 	for i, line := range bytes.Split(data, []byte("\n")) {
+		line = bytes.TrimSpace(line)
+		if bytes.IndexByte(line, '\r') >= 0 { // a comment would hide the later keys
+			return nil, fmt.Errorf("line %d has a CR without an LF: end each line with LF or CRLF", i+1)
+		}
 		line, _, _ = bytes.Cut(line, []byte("#"))
-		if line = bytes.TrimSpace(line); len(line) == 0 {
+		line = bytes.TrimSpace(line)
+		if len(line) == 0 {
 			continue
 		}
 		var key Key

@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"encoding/hex"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -23,7 +24,6 @@ func TestKeyFileIsReadAsPeopleSaveIt(t *testing.T) {
 		"no last newline":  one + "\n" + two,
 		"comments, blanks": "# keys\n\n  " + one + " # of 2026\n\t" + two + "\n\n",
 		"Notepad":          "\ufeff" + lines,
-		"PowerShell":       "\xff\xfe" + strings.Join(strings.Split(lines, ""), "\x00") + "\x00",
 	} {
 		path := filepath.Join(t.TempDir(), "keys")
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o400))
@@ -33,7 +33,17 @@ func TestKeyFileIsReadAsPeopleSaveIt(t *testing.T) {
 	}
 }
 
+func TestKeyFileIsDecodedBeforeItIsParsed(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "keys")
+	require.NoError(t, os.WriteFile(path, []byte(hex.EncodeToString([]byte(one))), 0o400))
+	keys, err := DecodedKeyFile(path, func(data []byte) ([]byte, error) { return hex.AppendDecode(nil, data) })()
+	require.NoError(t, err)
+	require.Equal(t, []Key{{1}}, keys)
+}
+
 func TestBadKeyFileIsRefusedAndNotQuoted(t *testing.T) {
+	inUTF16 := "\xff\xfe" + strings.Join(strings.Split(one, ""), "\x00") + "\x00"
+	path := filepath.Join(t.TempDir(), "keys")
 	for text, says := range map[string]string{
 		"":                                "the file has no key",
 		"# " + one:                        "the file has no key",
@@ -41,11 +51,14 @@ func TestBadKeyFileIsRefusedAndNotQuoted(t *testing.T) {
 		one + two:                         "line 1 has 128 bytes",
 		"key=" + two[:60]:                 "line 1 has other characters",
 		"\x00" + two[:31]:                 "zero byte",
+		inUTF16:                           "in UTF-16: save it as UTF-8",
+		one + " # old\r" + two + "\r":     "line 1 has a CR without an LF",
 		strings.Repeat(one+"\n", 1<<14+1): "more than 1048576 bytes",
 	} {
-		_, err := parseKeys([]byte(text))
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+		_, err := KeyFile(path)()
 		require.ErrorContains(t, err, says)
-		require.NotContains(t, err.Error(), "0000")
+		require.NotContains(t, strings.TrimPrefix(err.Error(), path), "0000")
 	}
 }
 
