@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/testkit/oracle"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -59,8 +60,8 @@ func newAhead(unit int) (*ahead, error) {
 	if err := a.fs.SyncDir("."); err != nil {
 		return nil, err
 	}
-	front := segment.Front{Log: segment.LogID{7}, First: 1, Oldest: 1}
-	return a, segment.CreateFront(a.fs, dir, filepath.Join(dir, segment.FrontName), front)
+	front := frontfile.Front{Log: segment.LogID{7}, First: 1, Oldest: 1}
+	return a, frontfile.Create(a.fs, dir, filepath.Join(dir, segment.FrontName), front)
 }
 
 func (a *ahead) flush() {

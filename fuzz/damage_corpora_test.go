@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/testkit/refdecoder"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
@@ -258,8 +259,8 @@ func (b *corpusBuilder) byHand(unit int64, synced int) {
 	require.NoError(b.log.Close())
 	b.log, b.mem = nil, memfs.NewMem()
 	require.NoError(b.mem.Mkdir(corpusDir))
-	front := segment.Front{Log: segment.LogID{1, 2, 3}, First: 1, Oldest: 1}
-	require.NoError(segment.CreateFront(b.mem, corpusDir, filepath.Join(corpusDir, segment.FrontName), front))
+	front := frontfile.Front{Log: segment.LogID{1, 2, 3}, First: 1, Oldest: 1}
+	require.NoError(frontfile.Create(b.mem, corpusDir, filepath.Join(corpusDir, segment.FrontName), front))
 	lock, err := b.mem.Create(filepath.Join(corpusDir, segment.LockName))
 	require.NoError(err)
 	require.NoError(lock.Close())

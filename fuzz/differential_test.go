@@ -17,6 +17,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/testkit/refdecoder"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/recovery"
@@ -293,7 +294,7 @@ func TestDecodersAgreeOnFront(t *testing.T) {
 	verdicts := [3]int{}
 	on := func(where string, file []byte) {
 		t.Helper()
-		f, whole, err := segment.DecodeFront(file, "x")
+		f, whole, err := frontfile.Decode(file, "x")
 		want, wantWhole, v := refdecoder.DecodeFront(file)
 		verdicts[v]++
 		require.Equal(t, v, verdictOf(err), where)

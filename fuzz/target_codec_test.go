@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/index"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/testkit/refdecoder"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -387,12 +388,12 @@ func FuzzFront(f *testing.F) {
 }
 
 // said is what FRONT says.
-func said(f segment.Front) [9]any {
+func said(f frontfile.Front) [9]any {
 	return [9]any{f.Log, f.First, f.Oldest, f.Newest, f.NewestSize, f.Trimmed, f.Length, f.Ended, f.End}
 }
 
 // frontOf returns f as the second decoder returns it.
-func frontOf(f segment.Front, generation uint64) refdecoder.Front {
+func frontOf(f frontfile.Front, generation uint64) refdecoder.Front {
 	return refdecoder.Front{Log: f.Log, Generation: generation, First: uint64(f.First), Oldest: f.Oldest, Newest: f.Newest,
 		Grown: uint64(f.NewestSize), Proved: uint64(f.Proved),
 		Trimmed: f.Trimmed, Length: uint64(f.Length), Ended: f.Ended, Codecs: uint8(f.Codecs), Key: uint32(f.Key),
@@ -402,10 +403,10 @@ func frontOf(f segment.Front, generation uint64) refdecoder.Front {
 func decodeFront(t *testing.T, how uint32, data []byte) {
 	file := spread(how, data, 4096, func(b []byte, off int) { sumCopy(b, int64(off)) })
 	want, wantWhole, verdict := refdecoder.DecodeFront(file)
-	var f segment.Front
+	var f frontfile.Front
 	var whole bool
 	var err error
-	bounded(t, len(file), 0, func() { f, whole, err = segment.DecodeFront(file, "x") })
+	bounded(t, len(file), 0, func() { f, whole, err = frontfile.Decode(file, "x") })
 	require.Equal(t, verdict, verdictOf(err))
 	if err != nil {
 		require.False(t, whole)
@@ -423,7 +424,7 @@ func decodeFront(t *testing.T, how uint32, data []byte) {
 // frontUpdates updates f, which file holds. Behind every write, and inside of it at any
 // sector, FRONT says what it said or what it is to say, and once it has said that it
 // says nothing else.
-func frontUpdates(t *testing.T, how uint32, file []byte, f segment.Front) {
+func frontUpdates(t *testing.T, how uint32, file []byte, f frontfile.Front) {
 	t.Helper()
 	mem := memfs.NewMem()
 	disk, err := mem.Create("FRONT")
@@ -435,7 +436,7 @@ func frontUpdates(t *testing.T, how uint32, file []byte, f segment.Front) {
 	to.Newest ^= uint64(how)
 	switched := false
 	look := func() {
-		got, _, err := segment.ReadFront(disk, "FRONT")
+		got, _, err := frontfile.Read(disk, "FRONT")
 		require.NoError(t, err)
 		require.True(t, said(got) == said(to) || !switched && said(got) == said(old), "%+v", got)
 		switched = said(got) == said(to)
@@ -445,7 +446,7 @@ func frontUpdates(t *testing.T, how uint32, file []byte, f segment.Front) {
 	require.NoError(t, f.Update(torn, to))
 	require.True(t, f.Settled())
 	require.Equal(t, said(to), said(f))
-	got, whole, err := segment.ReadFront(disk, "FRONT")
+	got, whole, err := frontfile.Read(disk, "FRONT")
 	require.NoError(t, err)
 	require.True(t, whole && switched)
 	require.True(t, got.Settled())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/testkit/refdecoder"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -147,7 +148,7 @@ func editDir(p *tape, d *dirImage, list []*base) {
 	case 2: // made ready
 		h := workedHeader(units[p.below(len(units))])
 		h.ID, h.Size = uint64(1+p.below(9)), wal.MinSegmentSize
-		if front, _, err := segment.DecodeFront(d.files[segment.FrontName], ""); err == nil {
+		if front, _, err := frontfile.Decode(d.files[segment.FrontName], ""); err == nil {
 			h.Log = front.Log
 		}
 		d.set(segment.Name(h.ID), append(h.Encode(), make([]byte, h.Size-4096)...))
@@ -473,11 +474,11 @@ func frontNeedsSpace(t *testing.T, mem *memfs.Mem) bool {
 	defer file.Close()
 	info, err := file.Stat()
 	require.NoError(t, err)
-	front, _, err := segment.ReadFront(file, segment.FrontName)
+	front, _, err := frontfile.Read(file, segment.FrontName)
 	if err == nil && front.Ended {
 		return true // a segment must follow its end
 	}
-	return info.Links != 1 || segment.FrontSize/2 < info.Size && info.Size < segment.FrontSize
+	return info.Links != 1 || frontfile.Size/2 < info.Size && info.Size < frontfile.Size
 }
 
 // FuzzRecoverStructured damages a valid log, and opens it. The second decoder says what

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -121,7 +122,7 @@ func (c *candidate) hideOpening(e *segment.UnreadableError) {
 
 // follows reports whether the segment before f is certain, although the opening of f cannot be read. If f began
 // with a truncation at the back, a crash may have left a dropped file between the two.
-func (h *holes) follows(front segment.Front, f *segmentFile) bool {
+func (h *holes) follows(front frontfile.Front, f *segmentFile) bool {
 	before := f.head.before
 	next := f.head.damage.Next
 	switch {
@@ -156,7 +157,7 @@ func (p *Plan) reportHoles() {
 
 // frontHasMeta reports whether Close has noted the meta that the scan has found as the newest.
 func (p *Plan) frontHasMeta() bool {
-	return p.Last != nil && p.Front.Trimmed == p.Last.ID && p.Front.MetaSum == segment.SumMeta(p.Last.Header.Salt, p.Meta)
+	return p.Last != nil && p.Front.Trimmed == p.Last.ID && p.Front.MetaSum == frontfile.SumMeta(p.Last.Header.Salt, p.Meta)
 }
 
 // lastHole returns the newest hole in the segments of the log, or nil.

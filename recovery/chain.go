@@ -4,19 +4,20 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/segment"
 )
 
 // This file has the rules for which segments belong to a log. A lost FRONT is the zero Front.
 
 // isDropped reports whether a truncation at the front has dropped segment id.
-func isDropped(front segment.Front, id uint64) bool { return id < front.Oldest }
+func isDropped(front frontfile.Front, id uint64) bool { return id < front.Oldest }
 
 // isKept reports whether id names a segment that the log still needs. An opening that follows nothing has id 0.
-func isKept(front segment.Front, id uint64) bool { return id != 0 && !isDropped(front, id) }
+func isKept(front frontfile.Front, id uint64) bool { return id != 0 && !isDropped(front, id) }
 
 // kept returns those of the rising ids that no truncation at the front has dropped.
-func kept(front segment.Front, ids []uint64) []uint64 {
+func kept(front frontfile.Front, ids []uint64) []uint64 {
 	at, _ := slices.BinarySearch(ids, front.Oldest)
 	return ids[at:]
 }
@@ -32,7 +33,7 @@ func isOfOtherLog(h segment.Header, log segment.LogID) bool {
 
 // beginsAnew reports whether segment id has begun the log since FRONT was written, as after a reset. Then the
 // segment has the first LSN, and FRONT has an old one.
-func beginsAnew(front segment.Front, id uint64, first segment.First) bool {
+func beginsAnew(front frontfile.Front, id uint64, first segment.First) bool {
 	return first.Prev.ID == 0 && id > front.Newest
 }
 
@@ -74,7 +75,7 @@ func (l Link) Remains(f *segment.File, size int64) (Remains, error) {
 // the walk goes on with the next older file. A zero pin ends the walk.
 //
 // [Examine] does not use Walk. It judges each segment that it reads by the table.
-func Walk(front segment.Front, ids iter.Seq[uint64], visit func(Link) *segment.Pin) {
+func Walk(front frontfile.Front, ids iter.Seq[uint64], visit func(Link) *segment.Pin) {
 	at := Link{ID: max(highestBelow(ids, segment.MaxID+1), front.Newest)}
 	if front.Ended {
 		at = linkTo(front.End)

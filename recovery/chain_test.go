@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -371,7 +372,7 @@ func TestANewerVersionAnywhereIsNotDamage(t *testing.T) {
 		return d, a
 	}
 	d, _ := build()
-	d.change("FRONT", 0, segment.FrontSize, both(8)).fails(segment.ErrVersion, "FRONT: at 4096: version 9")
+	d.change("FRONT", 0, frontfile.Size, both(8)).fails(segment.ErrVersion, "FRONT: at 4096: version 9")
 	for _, id := range []uint64{1, 2} {
 		d, _ = build()
 		d.change(segment.Name(id), 0, segment.HeaderSize, both(8)).fails(segment.ErrVersion, segment.Name(id))
@@ -405,7 +406,7 @@ func TestFrontWithBothSlotsDamagedIsCorrupt(t *testing.T) {
 		if segments {
 			d.root(1, 1, 2).sync().mark()
 		}
-		d.change("FRONT", 0, segment.FrontSize, func(b []byte) { b[50] ^= 1; b[4096+50] ^= 1 })
+		d.change("FRONT", 0, frontfile.Size, func(b []byte) { b[50] ^= 1; b[4096+50] ^= 1 })
 		d.refuses("[]", "FRONT", 0, 0)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
@@ -18,10 +19,10 @@ import (
 // records of the log, and in which order.
 type damagedDir struct {
 	cfg   Config
-	front segment.Front  // zero if FRONT is lost, except for the id of the log
-	first LSN            // of the log; 0: not known
-	newer error          // a newer version has written FRONT, or it is damaged where the version is
-	files []*damagedFile // those of the log, oldest first; a segment that is missing has one too
+	front frontfile.Front // zero if FRONT is lost, except for the id of the log
+	first LSN             // of the log; 0: not known
+	newer error           // a newer version has written FRONT, or it is damaged where the version is
+	files []*damagedFile  // those of the log, oldest first; a segment that is missing has one too
 
 	names   []string       // of the files in the directory
 	found   []*damagedFile // all files that may be segments
@@ -104,7 +105,7 @@ func (d *damagedDir) keepLog() {
 	isOfFront := func(f *damagedFile) bool { return f.known && f.Header.Log == d.front.Log }
 	isKnown := func(f *damagedFile) bool { return f.known }
 	if slices.ContainsFunc(d.found, isKnown) && !slices.ContainsFunc(d.found, isOfFront) {
-		d.front = segment.Front{}
+		d.front = frontfile.Front{}
 	}
 	log, most, count := d.front.Log, 0, map[segment.LogID]int{}
 	for _, f := range d.found {

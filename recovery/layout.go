@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -17,7 +18,7 @@ type Layout struct {
 // Arrange returns the layout of a log that may be damaged, and notes its place in each head. It reads nothing.
 // heads are in the order of their ids. front is zero if FRONT is lost. If no segment is live, the layout
 // lacks the oldest one.
-func Arrange(front segment.Front, heads []*Head) Layout {
+func Arrange(front frontfile.Front, heads []*Head) Layout {
 	files := headsByID{}
 	for _, h := range heads {
 		h.End, h.EndedBy = nil, 0
@@ -56,7 +57,7 @@ func (files headsByID) expect(pin segment.Pin) {
 }
 
 // walk returns the live segments, oldest first.
-func (files headsByID) walk(front segment.Front) (live []*Head) {
+func (files headsByID) walk(front frontfile.Front) (live []*Head) {
 	files.expect(front.End)
 	Walk(front, maps.Keys(files), func(l Link) *segment.Pin {
 		h := files[l.ID]
@@ -79,7 +80,7 @@ func (files headsByID) walk(front segment.Front) (live []*Head) {
 	return live
 }
 
-func lacking(front segment.Front, live []*Head) (ids []uint64) {
+func lacking(front frontfile.Front, live []*Head) (ids []uint64) {
 	if len(live) == 0 {
 		return []uint64{front.Oldest}
 	}
@@ -94,11 +95,11 @@ func lacking(front segment.Front, live []*Head) (ids []uint64) {
 	return ids
 }
 
-func firstLSN(front segment.Front, live []*Head) LSN {
+func firstLSN(front frontfile.Front, live []*Head) LSN {
 	if len(live) == 0 || !live[0].Begun() {
 		return front.First
 	}
-	if oldest := live[0]; front == (segment.Front{}) || beginsAnew(front, oldest.ID, oldest.First) {
+	if oldest := live[0]; front == (frontfile.Front{}) || beginsAnew(front, oldest.ID, oldest.First) {
 		return oldest.First.Base
 	}
 	return front.First

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -123,7 +124,7 @@ func (p *Plan) lastID() uint64 {
 }
 
 // droppedMeanwhile reads FRONT again, and reports whether a live writer has dropped segment id.
-func droppedMeanwhile(cfg Config, id uint64) (now segment.Front, dropped bool) {
+func droppedMeanwhile(cfg Config, id uint64) (now frontfile.Front, dropped bool) {
 	p := Plan{cfg: cfg, dir: &directory{front: true}}
 	err := p.readFront()
 	return p.Front, err == nil && isDropped(p.Front, id)

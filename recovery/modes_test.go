@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
@@ -186,7 +187,7 @@ func (d *dir) renew(p *Plan) {
 		if slices.Contains(d.names(), "FRONT") {
 			d.remove("FRONT")
 		}
-		require.NoError(d, segment.CreateFront(d.fs, "log", "log/FRONT", p.Front))
+		require.NoError(d, frontfile.Create(d.fs, "log", "log/FRONT", p.Front))
 	}
 	next, irregular := d.ready(p.NextID), p.NextID
 	if p.Pin.ID+1 == p.NextID && p.Pin.ID > 0 {
@@ -226,7 +227,7 @@ func TestPointInTimeOfAHealthyLogGivesUpNothing(t *testing.T) {
 // TestPointInTimeOfALostEmptyLogNeedsNoSegment, but only a new FRONT.
 func TestPointInTimeOfALostEmptyLogNeedsNoSegment(t *testing.T) {
 	d := newDir(t)
-	d.change(segment.FrontName, 0, segment.FrontSize, func(b []byte) { clear(b) })
+	d.change(segment.FrontName, 0, frontfile.Size, func(b []byte) { clear(b) })
 	require.False(t, d.plan(PointInTime).Renew)
 }
 
@@ -332,12 +333,12 @@ func TestPointInTimeWithoutFront(t *testing.T) {
 		if lost {
 			d.remove("FRONT")
 		} else {
-			d.change("FRONT", 0, segment.FrontSize, func(b []byte) { b[90]++; b[4096+90]++ })
+			d.change("FRONT", 0, frontfile.Size, func(b []byte) { b[90]++; b[4096+90]++ })
 		}
 		parts[0].remove() // as TruncateFront does, and as nothing else can tell
 		p := d.plan(PointInTime)
 		require.False(t, p.Exists)
-		require.Equal(t, segment.Front{Log: d.front.Log, First: 3, Oldest: 2, Newest: 2}, p.Front)
+		require.Equal(t, frontfile.Front{Log: d.front.Log, First: 3, Oldest: 2, Newest: 2}, p.Front)
 		r := d.pointInTime(8, 2, 3, 4)
 		require.Equal(t, LSN(3), r.First)
 		require.NotEmpty(t, r.Corruptions)
@@ -425,17 +426,17 @@ func TestDamageToTheLastGroupIsAmbiguous(t *testing.T) {
 
 // TestFrontThatContradictsTheSegmentsIsCorrupt: no damage makes it, since its sum holds.
 func TestFrontThatContradictsTheSegmentsIsCorrupt(t *testing.T) {
-	for what, change := range map[string]func(f *segment.Front){
-		"first LSN 0":               func(f *segment.Front) { f.First = 0 },
-		"first below the oldest":    func(f *segment.Front) { f.First, f.Newest = 4, 1 },
-		"oldest 0":                  func(f *segment.Front) { f.Oldest = 0 },
-		"oldest above the newest":   func(f *segment.Front) { f.Oldest = 2 },
-		"newest beyond every other": func(f *segment.Front) { f.Newest = segment.MaxID },
-		"trimmed beyond them":       func(f *segment.Front) { f.Trimmed = segment.MaxID },
+	for what, change := range map[string]func(f *frontfile.Front){
+		"first LSN 0":               func(f *frontfile.Front) { f.First = 0 },
+		"first below the oldest":    func(f *frontfile.Front) { f.First, f.Newest = 4, 1 },
+		"oldest 0":                  func(f *frontfile.Front) { f.Oldest = 0 },
+		"oldest above the newest":   func(f *frontfile.Front) { f.Oldest = 2 },
+		"newest beyond every other": func(f *frontfile.Front) { f.Newest = segment.MaxID },
+		"trimmed beyond them":       func(f *frontfile.Front) { f.Trimmed = segment.MaxID },
 	} {
 		d := newDir(t)
 		d.root(1, 5, 2).sync().mark()
-		d.changeFront(func(f *segment.Front) { f.First, f.Newest = 5, 1 })
+		d.changeFront(func(f *frontfile.Front) { f.First, f.Newest = 5, 1 })
 		require.Nil(t, d.plan(Strict).Refusal())
 		d.changeFront(change)
 		var at *segment.CorruptError
@@ -452,7 +453,7 @@ func TestFrontThatContradictsTheSegmentsIsCorrupt(t *testing.T) {
 func TestNextSegmentIsNotTheOneThatFrontCallsTrimmed(t *testing.T) {
 	d := newDir(t)
 	d.root(1, 5, 2).sync().mark()
-	d.changeFront(func(f *segment.Front) { f.Trimmed, f.Length = 2, 1<<20 })
+	d.changeFront(func(f *frontfile.Front) { f.Trimmed, f.Length = 2, 1<<20 })
 	p := d.plan(Strict)
 	require.Nil(t, p.Refusal())
 	require.EqualValues(t, 3, p.NextID)
@@ -470,7 +471,7 @@ func TestPointInTimeWithoutFrontLeavesOutSegmentsOfAnotherLog(t *testing.T) {
 	d.front.Log = mine
 	require.NoError(t, d.fs.Remove("log/FRONT"))
 	p := d.plan(PointInTime)
-	require.Equal(t, segment.Front{Log: mine, First: 5, Oldest: 2, Newest: 2}, p.Front)
+	require.Equal(t, frontfile.Front{Log: mine, First: 5, Oldest: 2, Newest: 2}, p.Front)
 	require.Equal(t, []uint64{2, 3, 5}, p.Chain)
 	require.Equal(t, []LSN{5, 8}, []LSN{p.Report.First, p.Report.Last})
 	require.Equal(t, []string{segment.Name(1), segment.Name(4)}, p.Report.Quarantined)

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -81,7 +82,7 @@ type Plan struct {
 	Report Report
 
 	Exists bool // there is a FRONT
-	Front  segment.Front
+	Front  frontfile.Front
 	Chain  []uint64    // ids of the segments of the log, oldest first
 	Last   *Scan       // the last segment; nil if the log never had a record
 	Next   LSN         // of the next append
@@ -98,7 +99,7 @@ type Plan struct {
 	Renew bool
 
 	// Proved is not 0 if the recovery only rewrites the tail. Then the caller may leave the next segment to
-	// the first append, and write FRONT with this as [segment.Front.Proved].
+	// the first append, and write FRONT with this as [frontfile.Front.Proved].
 	Proved int64
 
 	// Ready is the header of the unused segment that Close has left, or nil. The plan keeps that file.
@@ -400,7 +401,7 @@ func (p *Plan) readFront() error {
 		return err
 	}
 	defer file.Close()
-	f, whole, err := segment.ReadFront(file, path)
+	f, whole, err := frontfile.Read(file, path)
 	var damage *segment.CorruptError
 	if errors.As(err, &damage) {
 		p.corrupt(damage)
@@ -421,7 +422,7 @@ func (p *Plan) readFront() error {
 	}
 	p.Report.FrontDamaged = !whole
 	if !whole {
-		errors.As(segment.VerifyFront(file, path), &p.frontHole)
+		errors.As(frontfile.Verify(file, path), &p.frontHole)
 	}
 	p.Report.Log = f.Log.String()
 	p.Report.First, p.Report.Last = f.First, f.First-1

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -24,9 +25,9 @@ type Repair struct {
 	// a loss of the newest segments.
 	Guessed bool
 
-	write []byte         // new bytes at Offset
-	to    string         // a path for the file that no other has
-	front *segment.Front // the content of a new FRONT
+	write []byte           // new bytes at Offset
+	to    string           // a path for the file that no other has
+	front *frontfile.Front // the content of a new FRONT
 }
 
 // String returns path, offset, damage and action.
@@ -157,7 +158,7 @@ func (m *mender) headers() {
 				return nil
 			}
 			if !f.known && m.flips > 0 {
-				flip, ok, err := segment.FindHeaderFlip(f)
+				flip, ok, err := findHeaderFlip(f)
 				if ok {
 					m.flip(f, flip, "neither copy of the header verifies")
 				}
@@ -232,7 +233,7 @@ func (m *mender) frontFile() {
 	if err == nil {
 		defer file.Close()
 		var bad *segment.CorruptError
-		if !errors.As(segment.VerifyFront(file, path), &bad) {
+		if !errors.As(frontfile.Verify(file, path), &bad) {
 			return
 		}
 		r.Offset, r.Damage = bad.Offset, bad.Reason
@@ -243,7 +244,7 @@ func (m *mender) frontFile() {
 		return
 	}
 	if err == nil && m.flips > 0 {
-		if flip, ok, _ := segment.FindFrontFlip(file); ok {
+		if flip, ok, _ := findFrontFlip(file); ok {
 			m.flip(&damagedFile{File: segment.File{ReaderAt: file, Path: path}}, flip, "neither slot verifies")
 			return
 		}
@@ -258,7 +259,7 @@ func (m *mender) frontFile() {
 // decidedFront returns a new FRONT if the segments say all that it must have: the log begins with a
 // segment that follows nothing, has all later ones, and the newest one was closed or has its full
 // size. Otherwise it returns nil.
-func (m *mender) decidedFront() *segment.Front {
+func (m *mender) decidedFront() *frontfile.Front {
 	used := m.files
 	for len(used) > 0 && used[len(used)-1].isUnused() {
 		used = used[:len(used)-1]
@@ -268,7 +269,7 @@ func (m *mender) decidedFront() *segment.Front {
 		return nil
 	}
 	first, last := used[0], used[len(used)-1]
-	front := &segment.Front{Log: first.Header.Log, First: first.First.Base, Oldest: first.id, Newest: last.id}
+	front := &frontfile.Front{Log: first.Header.Log, First: first.First.Base, Oldest: first.id, Newest: last.id}
 	if last.size < last.Header.Size {
 		if m.files[len(m.files)-1].id > last.id+1 || !m.isClosed(last) { // Close leaves at most the next file
 			return nil
@@ -354,7 +355,7 @@ func (r Repair) Apply(cfg Config, save func(path string, off int64, old []byte) 
 		return err
 	}
 	if r.front != nil {
-		return segment.CreateFront(cfg.FS, cfg.Dir, r.Path, *r.front)
+		return frontfile.Create(cfg.FS, cfg.Dir, r.Path, *r.front)
 	}
 	return writeSynced(cfg.FS, r.Path, r.write, r.Offset)
 }
@@ -371,7 +372,7 @@ func (r Repair) old(fsys vfs.FS) ([]byte, error) {
 	defer file.Close()
 	off, n := r.Offset, int64(len(r.write))
 	if r.front != nil {
-		off, n = 0, segment.FrontSize
+		off, n = 0, frontfile.Size
 	}
 	b := make([]byte, n)
 	got, err := file.ReadAt(b, off)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -84,7 +85,7 @@ func TestRepairOfFRONTKeepsItsFacts(t *testing.T) {
 	require.Equal(t, "1-2", d.repaired())
 	file, err := d.fs.Open("log/FRONT", vfs.ReadOnly)
 	require.NoError(t, err)
-	front, whole, err := segment.ReadFront(file, "log/FRONT")
+	front, whole, err := frontfile.Read(file, "log/FRONT")
 	require.NoError(t, err)
 	require.True(t, whole)
 	require.Equal(t, LSN(4), front.First)

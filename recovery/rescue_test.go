@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -191,7 +192,7 @@ func TestRescueKeepsTheLogThatAnInterruptedResetWouldHaveDropped(t *testing.T) {
 // TestRescueReadsOnIfTheVersionOfFRONTIsDamaged has segments of this version.
 func TestRescueReadsOnIfTheVersionOfFRONTIsDamaged(t *testing.T) {
 	d := newThreeSegments(t)
-	d.change("FRONT", 0, segment.FrontSize, func(b []byte) { b[8], b[4096+8] = 0, 9 })
+	d.change("FRONT", 0, frontfile.Size, func(b []byte) { b[8], b[4096+8] = 0, 9 })
 	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", d.rescued())
 	_, err := FindRepairs(Config{FS: d.fs, Dir: "log"}, 0)
 	require.ErrorIs(t, err, segment.ErrVersion)

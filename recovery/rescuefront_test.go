@@ -5,20 +5,20 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/internal/frontfile"
 )
 
 // TestRescueReadsALogBesideAnotherFRONT has the FRONT of a log that has no segment there.
 func TestRescueReadsALogBesideAnotherFRONT(t *testing.T) {
 	d := newThreeSegments(t)
-	d.changeFront(func(f *segment.Front) { f.Log[0], f.Newest = f.Log[0]+1, 9 })
+	d.changeFront(func(f *frontfile.Front) { f.Log[0], f.Newest = f.Log[0]+1, 9 })
 	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", d.rescued())
 }
 
 // TestRescueKnowsWhereACheckpointEnds has a checkpoint without its last segment.
 func TestRescueKnowsWhereACheckpointEnds(t *testing.T) {
 	d := newThreeSegments(t)
-	d.changeFront(func(f *segment.Front) { f.Ended, f.End = true, d.three.at(11) })
+	d.changeFront(func(f *frontfile.Front) { f.Ended, f.End = true, d.three.at(11) })
 	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", d.rescued())
 	d.three.remove()
 	require.Equal(t, "1-4 m(vote)+ 5+ 6-7 lost 8-11", d.rescued())

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -134,7 +135,7 @@ func (s *salvage) root() *candidate {
 		}
 	}
 	if !s.Exists {
-		s.Front = segment.Front{Log: r.Header.Log, First: r.First.Base, Oldest: r.ID, Newest: r.ID}
+		s.Front = frontfile.Front{Log: r.Header.Log, First: r.First.Base, Oldest: r.ID, Newest: r.ID}
 		s.Report.Log = s.Front.Log.String()
 	}
 	return r

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -86,6 +87,6 @@ func TestPointInTimeWithoutFrontGivesTheSameTwice(t *testing.T) {
 	d.remove(segment.FrontName)
 	p := d.plan(PointInTime)
 	require.Equal(t, []LSN{100, 101}, []LSN{p.Report.First, p.Report.Last})
-	require.NoError(t, segment.CreateFront(d.fs, "log", "log/FRONT", p.Front))
+	require.NoError(t, frontfile.Create(d.fs, "log", "log/FRONT", p.Front))
 	require.Equal(t, p.Pin, d.plan(PointInTime).Pin)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
@@ -26,7 +27,7 @@ type dir struct {
 	testing.TB
 	fs    vfs.FS
 	disk  vfs.FS // what fs is on, without its faults
-	front segment.Front
+	front frontfile.Front
 }
 
 // part is one segment of it.
@@ -42,10 +43,10 @@ func newDir(t testing.TB) *dir { return newDirOn(t, memfs.NewMem()) }
 // newDirOn returns a log without segments whose first LSN is 1.
 func newDirOn(t testing.TB, fsys vfs.FS) *dir {
 	t.Helper()
-	d := &dir{TB: t, fs: fsys, disk: fsys, front: segment.Front{Log: segment.LogID{7}, First: 1, Oldest: 1}}
+	d := &dir{TB: t, fs: fsys, disk: fsys, front: frontfile.Front{Log: segment.LogID{7}, First: 1, Oldest: 1}}
 	require.NoError(t, d.fs.Mkdir("log"))
 	require.NoError(t, d.fs.SyncDir("."))
-	require.NoError(t, segment.CreateFront(d.fs, "log", "log/FRONT", d.front))
+	require.NoError(t, frontfile.Create(d.fs, "log", "log/FRONT", d.front))
 	return d
 }
 
@@ -183,15 +184,15 @@ func (p *part) start(group int) int64 {
 // setFront writes FRONT again.
 func (d *dir) setFront(first LSN, oldest, newest uint64) *dir {
 	d.Helper()
-	return d.changeFront(func(f *segment.Front) { f.First, f.Oldest, f.Newest = first, oldest, newest })
+	return d.changeFront(func(f *frontfile.Front) { f.First, f.Oldest, f.Newest = first, oldest, newest })
 }
 
-func (d *dir) changeFront(change func(f *segment.Front)) *dir {
+func (d *dir) changeFront(change func(f *frontfile.Front)) *dir {
 	d.Helper()
 	file, err := d.fs.Open("log/FRONT", vfs.ReadWrite)
 	require.NoError(d, err)
 	defer file.Close()
-	f, _, err := segment.ReadFront(file, "FRONT")
+	f, _, err := frontfile.Read(file, "FRONT")
 	require.NoError(d, err)
 	to := f
 	change(&to)
@@ -258,7 +259,7 @@ func (p *part) cut(size int64) *part {
 // trimmed has FRONT say that the file may be as short as size.
 func (p *part) trimmed(size int64) *part {
 	p.d.Helper()
-	p.d.changeFront(func(f *segment.Front) { f.Trimmed, f.Length = p.id, size })
+	p.d.changeFront(func(f *frontfile.Front) { f.Trimmed, f.Length = p.id, size })
 	return p
 }
 

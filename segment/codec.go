@@ -46,11 +46,7 @@ type KeyID uint32
 // String returns 8 hexadecimal digits.
 func (id KeyID) String() string { return fmt.Sprintf("%08x", uint32(id)) }
 
-const (
-	codecShift  = 4 // in the flags of a frame
-	codecsShift = 1 // in the word incompat of FRONT
-	frtKey      = 128
-)
+const codecShift = 4 // in the flags of a frame
 
 func codecOf(frame []byte) Codec { return Codec(frame[frmFlags] >> codecShift) }
 
@@ -76,16 +72,4 @@ func KeyOf(c Codec, stored []byte) KeyID {
 		return 0
 	}
 	return KeyID(binary.LittleEndian.Uint32(stored))
-}
-
-func (f Front) encodeCodecs(b []byte) {
-	b[frtIncompat] |= byte(f.Codecs) << codecsShift
-	binary.LittleEndian.PutUint32(b[frtKey:], uint32(f.Key))
-}
-
-func decodeCodecs(b []byte) (all Codec, key KeyID) {
-	if all = Codec(b[frtIncompat]>>codecsShift) & allCodecs; all&CodecEncrypted != 0 {
-		key = KeyID(binary.LittleEndian.Uint32(b[frtKey:]))
-	}
-	return all, key
 }

@@ -1,7 +1,8 @@
-// Package segment reads and writes the files of a log. This comment is the normative text of
-// their format. A test decodes the example in section 9 and encodes it again.
+// Package segment reads and writes the segments of a log. This comment is the normative text of
+// the format of a log's files. A test decodes the example in section 9 and encodes it again.
 //
-// The package has no locks and starts no goroutine. It is exported for tools.
+// The package has no locks and starts no goroutine. It is exported for tools. The code for FRONT is in package
+// internal/frontfile, and that for HOLDS in internal/format/holdsfmt.
 //
 // # 1. The files of a log
 //

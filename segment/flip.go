@@ -255,29 +255,3 @@ func (d *damage) inFrameHeader(head, sum uint64) (Flip, bool, error) {
 	}
 	return Flip{}, false, nil
 }
-
-// FindHeaderFlip looks for one flipped bit in the copies of a segment's header. It is for a file of
-// which no copy is valid. The error is that of r.
-func FindHeaderFlip(r io.ReaderAt) (f Flip, ok bool, err error) {
-	return findCopyFlip(r, HeaderSize, headerCopy, func(b []byte, _ int64) string { return checkHeader(b) })
-}
-
-// FindFrontFlip looks for one flipped bit in the slots of FRONT, as [FindHeaderFlip] does.
-func FindFrontFlip(r io.ReaderAt) (f Flip, ok bool, err error) {
-	return findCopyFlip(r, FrontSize, slotSize, checkSlot)
-}
-
-// findCopyFlip returns the bit that makes a damaged copy valid, for the first copy that has one.
-func findCopyFlip(r io.ReaderAt, size, each int64, check func(b []byte, off int64) string) (f Flip, ok bool, err error) {
-	buf := make([]byte, size)
-	n, err := r.ReadAt(buf, 0)
-	if err != nil && err != io.EOF {
-		return f, false, err
-	}
-	for off := int64(0); off+each <= int64(n) && !ok; off += each {
-		if b := buf[off : off+each]; check(b, off) != "" {
-			f, ok = flipIn(b, off, func() bool { return check(b, off) == "" })
-		}
-	}
-	return f, ok, nil
-}

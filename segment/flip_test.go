@@ -266,33 +266,6 @@ func TestScanStaysAsItWasAfterAnErrorOfTheFile(t *testing.T) {
 	}
 }
 
-func TestFlippedBitIsFoundInEachCopy(t *testing.T) {
-	front := Front{First: 7, Oldest: 1, Newest: 2}.Created()
-	files := []struct {
-		find  func(io.ReaderAt) (Flip, bool, error)
-		bytes []byte
-	}{
-		{FindHeaderFlip, header(8).Encode()},
-		{FindFrontFlip, append(front.encode(0), front.encode(slotSize)...)},
-	}
-	for _, file := range files {
-		each := len(file.bytes) / 2
-		for _, off := range []int{0, 9, 60, each - 1, each, each + 57, 2*each - 3} {
-			b := bytes.Clone(file.bytes)
-			clear(b[(off/each+1)%2*each:][:each]) // the other copy
-			_, ok, err := file.find(bytes.NewReader(b))
-			require.NoError(t, err)
-			require.False(t, ok)
-			want := Flip{Off: int64(off), Mask: 1 << (off % 8)}
-			want.toggle(b)
-			got, ok, err := file.find(bytes.NewReader(b))
-			require.NoError(t, err)
-			require.True(t, ok, "%+v", want)
-			require.Equal(t, want, got)
-		}
-	}
-}
-
 func BenchmarkFindFlip(b *testing.B) {
 	for _, n := range []int{100, 4 << 10, 32 << 10, 16 << 20} {
 		b.Run(fmt.Sprint(n, " bytes"), func(b *testing.B) {

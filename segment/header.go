@@ -103,7 +103,7 @@ func (h Header) Encode() []byte {
 // newer version, and a [CorruptError] if neither copy is valid or the header is that of another
 // segment. If no copy is valid, and one cannot be read, it is an [UnreadableError]. Any other error is that of r.
 func ReadHeader(r io.ReaderAt, path string, id uint64) (Header, error) {
-	buf, hole, err := readCopies(r, path, HeaderSize)
+	buf, hole, err := readCopies(r, path)
 	if err != nil {
 		return Header{}, err
 	}
@@ -120,9 +120,9 @@ func ReadHeader(r io.ReaderAt, path string, id uint64) (Header, error) {
 	return h, nil
 }
 
-// readCopies returns the first size bytes of a file, with zeros for those that the disk cannot read. hole is the error for those.
-func readCopies(r io.ReaderAt, path string, size int64) (buf []byte, hole, err error) {
-	buf = make([]byte, size)
+// readCopies returns the bytes of both copies, with zeros for those that the disk cannot read. hole is the error for those.
+func readCopies(r io.ReaderAt, path string) (buf []byte, hole, err error) {
+	buf = make([]byte, HeaderSize)
 	n, holes, err := vfs.ReadAround(r, buf, 0)
 	if len(holes) > 0 {
 		hole = readError(path, holes[0].Off, holes[0].Err)
@@ -181,34 +181,22 @@ func DecodeHeader(buf []byte, path string) (Header, error) {
 // VerifyHeader reads both copies of a header. If one is damaged, or they differ, it returns a [CorruptError],
 // although [ReadHeader] needs only one copy. Any other error is an [UnreadableError], or that of r.
 func VerifyHeader(r io.ReaderAt, path string) error {
-	var first []byte
-	check := func(b []byte, off int64) string {
-		if off == 0 {
-			first = b
-		}
-		if !bytes.Equal(b, first) {
-			return damaged
-		}
-		return checkHeader(b)
-	}
-	return verifyCopies(r, path, HeaderSize, headerCopy, check, "a copy of the header")
-}
-
-// verifyCopies verifies the copies in the first size bytes of a file. Each copy has each bytes.
-func verifyCopies(r io.ReaderAt, path string, size, each int64, check func(b []byte, off int64) string, what string) error {
-	buf, hole, err := readCopies(r, path, size)
+	buf, hole, err := readCopies(r, path)
 	if err != nil || hole != nil {
 		return cmp.Or(err, hole)
 	}
-	for off := int64(0); off < size; off += each {
-		if off+each > int64(len(buf)) || check(buf[off:off+each], off) != "" {
-			return &CorruptError{Path: path, Offset: off, Reason: what + " does not verify"}
-		}
+	bad := &CorruptError{Path: path, Reason: "a copy of the header does not verify"}
+	if len(buf) < headerCopy || checkHeader(buf[:headerCopy]) != "" {
+		return bad
+	}
+	if !bytes.Equal(buf[:headerCopy], buf[headerCopy:]) {
+		bad.Offset = headerCopy
+		return bad
 	}
 	return nil
 }
 
-// checkHeader and checkSlot return damaged for bytes that do not verify.
+// checkHeader returns damaged for bytes that do not verify.
 const damaged = "damaged"
 
 // checkHeader returns "" if the copy is valid, damaged, or the part that this version does not

@@ -264,31 +264,6 @@ func allocated(f func()) int64 {
 	return int64(after.TotalAlloc - before.TotalAlloc)
 }
 
-// onCrash runs run on a file system with a directory log, and gives every state
-// that a crash behind each of its calls can leave to check, those behind the
-// last call with done set.
-func onCrash(t testing.TB, run func(vfs.FS), check func(image *memfs.Mem, done bool)) {
-	t.Helper()
-	crash := memfs.NewCrash(512)
-	require.NoError(t, crash.Mkdir("log"))
-	require.NoError(t, crash.SyncDir("."))
-	look := func(done bool) {
-		state := crash.State()
-		state.Each(1000, 1, func(picks []int) bool {
-			check(state.Image(picks), done)
-			return !t.Failed()
-		})
-	}
-	run(vfs.Wrap(crash, func(c vfs.Call, do func(int) (int, error)) (int, error) {
-		n, err := do(int(c.Size))
-		if c.Op.Mutates() {
-			look(false)
-		}
-		return n, err
-	}))
-	look(true)
-}
-
 // fileOf returns a segment's file with header h and, if given, a first step.
 func fileOf(r io.ReaderAt, path string, h Header, first ...First) *File {
 	f := &File{ReaderAt: r, Path: path, Header: h}
@@ -304,3 +279,6 @@ func firstOf(r io.ReaderAt, path string, h Header, size int64) (First, error) {
 	err := f.ReadFirst(size)
 	return f.First, err
 }
+
+func isWrite(c vfs.Call) bool  { return c.Op == vfs.WriteAt }
+func isChange(c vfs.Call) bool { return c.Op.Mutates() }

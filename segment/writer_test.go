@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/testkit/crashes"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
@@ -97,7 +98,7 @@ func TestFailedCreateLeavesNoTemporaryFile(t *testing.T) {
 // Create can leave.
 func TestNamedSegmentHasItsHeader(t *testing.T) {
 	named := 0
-	onCrash(t, func(fsys vfs.FS) {
+	crashes.Each(t, func(fsys vfs.FS) {
 		_, err := Create(fsys, "log", header(8), 1<<13, nil)
 		require.NoError(t, err)
 	}, func(image *memfs.Mem, done bool) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -231,7 +232,7 @@ func findTarget(fsys FS, dir string, s Sidecar) error {
 }
 
 // image ends the active segment, and returns the log once it changes none of the older ones.
-func (l *Log) image() (front segment.Front, err error) {
+func (l *Log) image() (front frontfile.Front, err error) {
 	if front, err = l.line.Upkeep().Image(); err != nil {
 		return front, err
 	}
@@ -245,7 +246,7 @@ func (l *Log) image() (front segment.Front, err error) {
 
 // imageBeside returns the log as an Open would find it now. It ends with the last record that
 // verifies. That record may not be durable yet, but the copy of it will be.
-func (l *Log) imageBeside() (front segment.Front, err error) {
+func (l *Log) imageBeside() (front frontfile.Front, err error) {
 	p, err := recovery.Examine(recovery.Config{FS: l.fs, Dir: l.dir, Live: true})
 	if err == nil {
 		err = p.Refusal()
@@ -256,7 +257,7 @@ func (l *Log) imageBeside() (front segment.Front, err error) {
 	if err != nil {
 		return front, err
 	}
-	front = segment.Front{Log: p.Front.Log, First: p.Front.First, Oldest: 1, Ended: true, End: p.Pin, Codecs: p.Front.Codecs, Key: p.Front.Key}
+	front = frontfile.Front{Log: p.Front.Log, First: p.Front.First, Oldest: 1, Ended: true, End: p.Pin, Codecs: p.Front.Codecs, Key: p.Front.Key}
 	if len(p.Chain) > 0 {
 		front.Oldest, front.Newest = p.Chain[0], p.Pin.ID
 	}

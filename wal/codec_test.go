@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/format/codec"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/testkit/codectest"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -177,7 +178,7 @@ func TestRocksDB15007RecycledFilesOfAnEncodedLogOpen(t *testing.T) {
 func TestPrometheus7612CodecIsOffByDefaultAndLogsMayBeMixed(t *testing.T) {
 	long := strings.Repeat("x", 100)
 	l := open(t, Options{}).append(long)
-	front, _, err := segment.DecodeFront([]byte(l.files()[segment.FrontName]), "")
+	front, _, err := frontfile.Decode([]byte(l.files()[segment.FrontName]), "")
 	require.NoError(t, err)
 	require.Zero(t, front.Codecs)
 
@@ -364,7 +365,7 @@ func TestBothSlotsNameTheCodecBeforeAnyFrameHasIt(t *testing.T) {
 	l := open(t, Options{FS: disk}).fill(1).with(compressing(t))
 	file, err := worst(disk.State()).Open("log/FRONT", vfs.ReadOnly)
 	require.NoError(t, err)
-	slots, err := segment.ReadSlots(file, "FRONT")
+	slots, err := frontfile.ReadSlots(file, "FRONT")
 	require.NoError(t, err)
 	require.Equal(t, []segment.Codec{S2, S2}, []segment.Codec{slots[0].Codecs, slots[1].Codecs})
 	l.is(1, 1)

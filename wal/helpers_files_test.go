@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
@@ -84,7 +85,7 @@ func newRawLog(t *testing.T) *rawLog {
 	t.Helper()
 	r := &rawLog{t, memfs.NewMem()}
 	require.NoError(t, r.fs.Mkdir("log"))
-	require.NoError(t, segment.CreateFront(r.fs, "log", frontFile, segment.Front{Log: segment.LogID{1}, First: 1, Oldest: 1}))
+	require.NoError(t, frontfile.Create(r.fs, "log", frontFile, frontfile.Front{Log: segment.LogID{1}, First: 1, Oldest: 1}))
 	return r
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -161,7 +162,7 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 		return nil, fmt.Errorf("wal: %w", err)
 	}
 	front := plan.Front
-	file, err := segment.OpenFront(lock, dir, filepath.Join(dir, segment.FrontName), &front)
+	file, err := frontfile.Open(lock, dir, filepath.Join(dir, segment.FrontName), &front)
 	if err != nil {
 		return nil, fmt.Errorf("wal: %w", err)
 	}
@@ -307,7 +308,7 @@ func makeFront(dir string, o Options, lock vfs.LockedDir, plan *recovery.Plan) e
 		return lock.SyncDir(dir) // the process that created FRONT may have died before this
 	}
 	if len(plan.Chain) == 0 {
-		plan.Front = segment.Front{First: o.FirstLSN, Oldest: 1}
+		plan.Front = frontfile.Front{First: o.FirstLSN, Oldest: 1}
 		if _, err := io.ReadFull(rand.Reader, plan.Front.Log[:]); err != nil {
 			return fmt.Errorf("random number: %w", err)
 		}
@@ -316,7 +317,7 @@ func makeFront(dir string, o Options, lock vfs.LockedDir, plan *recovery.Plan) e
 	plan.Front = o.codec().Mark(plan.Front)
 	err := syncParents(lock, dir)
 	if err == nil {
-		err = segment.CreateFront(lock, dir, filepath.Join(dir, segment.FrontName), plan.Front)
+		err = frontfile.Create(lock, dir, filepath.Join(dir, segment.FrontName), plan.Front)
 	}
 	plan.Front = plan.Front.Created()
 	return err

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -22,7 +23,7 @@ import (
 
 // oneLook is what a look at a log that is as it was reads: FRONT, where the next segment's
 // opening group will be, and where the next group will be.
-const oneLook = segment.FrontSize + 64 + 4096
+const oneLook = frontfile.Size + 64 + 4096
 
 // TestLookCostsWhatIsNew: a read-only log looks again and again at a large active segment,
 // at rest, beside a writer, and with a torn tail.

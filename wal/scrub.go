@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
@@ -130,7 +131,7 @@ func (s *scrubber) verifyFront(l *Log, path string) error {
 	for {
 		before := l.chain.FrontWrites.Load()
 		if before%2 == 0 {
-			err := verifyFile(l.fs, path, segment.VerifyFront)
+			err := verifyFile(l.fs, path, frontfile.Verify)
 			if err == nil || l.chain.FrontWrites.Load() == before {
 				return err
 			}

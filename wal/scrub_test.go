@@ -10,10 +10,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
-	"github.com/tidemark/tidemark/segment"
 )
 
 // scrubbed opens a log of the given number of segments, which is scrubbed at rate
@@ -315,11 +315,11 @@ func TestScrubFindsRotOfFront(t *testing.T) {
 		l := scrubbed(t, NewMemFS(), 2, 1<<20, &seen).reopen()
 		passes(time.Minute)
 		require.Empty(t, seen.errs)
-		change(t, l.fs, frontFile, segment.FrontSize/2+100, "rot")
+		change(t, l.fs, frontFile, frontfile.Size/2+100, "rot")
 		passes(time.Hour)
 		require.Len(t, seen.errs, 1)
 		at := damageOf(t, seen.errs[0])
-		require.Equal(t, []any{frontFile, int64(segment.FrontSize / 2)}, []any{at.Path, at.Offset})
+		require.Equal(t, []any{frontFile, int64(frontfile.Size / 2)}, []any{at.Path, at.Offset})
 		require.EqualValues(t, 1, l.Stats().Damaged)
 	})
 }

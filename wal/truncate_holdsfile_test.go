@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/format/holdsfmt"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -17,14 +18,14 @@ import (
 )
 
 // published returns the file HOLDS, or nil if there is none.
-func (l *testLog) published() *segment.Holds {
+func (l *testLog) published() *holdsfmt.Holds {
 	l.t.Helper()
 	l.settle()
 	b, there := filesIn(l.t, l.fs, l.dir)[segment.HoldsName]
 	if !there {
 		return nil
 	}
-	h, err := segment.DecodeHolds([]byte(b))
+	h, err := holdsfmt.Decode([]byte(b))
 	require.NoError(l.t, err)
 	return &h
 }
@@ -38,8 +39,8 @@ func TestLogPublishesTheHoldsThatKeepRecords(t *testing.T) {
 		require.Nil(t, l.published(), "no hold keeps records that were to be dropped")
 		now := time.Now()
 		l.truncateFront(50)
-		list := []segment.Hold{{LSN: 10, Since: now.UTC(), Name: "a \"quoted\"\nname"}, {LSN: 20, Since: now.UTC(), Name: "b"}}
-		require.Equal(t, &segment.Holds{Asked: 50, At: now.UTC(), List: list}, l.published())
+		list := []holdsfmt.Hold{{LSN: 10, Since: now.UTC(), Name: "a \"quoted\"\nname"}, {LSN: 20, Since: now.UTC(), Name: "b"}}
+		require.Equal(t, &holdsfmt.Holds{Asked: 50, At: now.UTC(), List: list}, l.published())
 		l.truncateFront(8)
 		a.Move(15)
 		l.truncateFront(60)

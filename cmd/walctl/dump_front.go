@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -19,11 +20,11 @@ func printSlots(out printer, fsys vfs.FS, path string) (int, error) {
 		return exitError, err
 	}
 	defer file.Close()
-	slots, err := segment.ReadSlots(file, path)
+	slots, err := frontfile.ReadSlots(file, path)
 	if err != nil {
 		return exitError, err
 	}
-	now, whole, err := segment.ReadFront(file, path)
+	now, whole, err := frontfile.Read(file, path)
 	if !out.json {
 		switch {
 		case err != nil:
@@ -76,7 +77,7 @@ type slotLine struct {
 	Key        string        `json:"key,omitempty" doc:"id of the key that encrypted when this was written"`
 }
 
-func slotOf(s segment.FrontSlot, counts bool) slotLine {
+func slotOf(s frontfile.Slot, counts bool) slotLine {
 	l := slotLine{Slot: s.Off, Counts: counts, Generation: s.Generation,
 		First: s.First, Oldest: s.Oldest, Newest: s.Newest, NewestSize: s.NewestSize, Proved: s.Proved,
 		Trimmed: s.Trimmed, Length: s.Length, Checkpoint: s.Ended, Codecs: s.Codecs}

@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/census"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/format/holdsfmt"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -102,7 +103,7 @@ func runHolds(out printer, dir logdir.Dir) error {
 }
 
 // printHolds prints the file HOLDS, which may be nil.
-func printHolds(out printer, h *segment.Holds, kept int64) error {
+func printHolds(out printer, h *holdsfmt.Holds, kept int64) error {
 	if h == nil {
 		return out.put(keptLine{})
 	}

@@ -13,7 +13,7 @@ import (
 const module = "github.com/tidemark/tidemark"
 
 // core lists the packages that every test file may import.
-const core = "internal/owner internal/format/restoremark internal/detach internal/testkit/badpage internal/format/codec internal/testkit/codectest internal/testkit/view wal/machine wal/queue internal/format/queuefmt internal/format/machinefmt wal/journal wal/streams internal/format/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/testkit/child internal/testkit/scale internal/testkit/manual internal/testkit/need internal/testkit/rounds internal/testkit/sample internal/testkit/sampledisk internal/testkit/storetest internal/testkit/testheap internal/testkit/thindisk wal/archive internal/testkit/damage internal/testkit/oracle internal/testkit/refdecoder"
+const core = "internal/frontfile internal/format/holdsfmt internal/testkit/crashes internal/owner internal/format/restoremark internal/detach internal/testkit/badpage internal/format/codec internal/testkit/codectest internal/testkit/view wal/machine wal/queue internal/format/queuefmt internal/format/machinefmt wal/journal wal/streams internal/format/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/testkit/child internal/testkit/scale internal/testkit/manual internal/testkit/need internal/testkit/rounds internal/testkit/sample internal/testkit/sampledisk internal/testkit/storetest internal/testkit/testheap internal/testkit/thindisk wal/archive internal/testkit/damage internal/testkit/oracle internal/testkit/refdecoder"
 
 // A row is a package, with the packages that it may import.
 type row struct{ pkg, imports string }
@@ -28,7 +28,7 @@ var diagram = []row{
 		"cmd/walctl/internal/probe cmd/walctl/internal/progress cmd/walctl/internal/repair cmd/walctl/internal/stream " +
 		"cmd/walctl/internal/transfer cmd/walctl/internal/verify cmd/walctl/internal/words internal/format/codec internal/human " +
 		"internal/format/kind internal/format/machinefmt internal/format/queuefmt internal/format/streamop internal/vfs recovery segment wal wal/archive " +
-		"wal/journal wal/queue cmd/walctl/internal/stage internal/unfinished"},
+		"wal/journal wal/queue cmd/walctl/internal/stage internal/unfinished internal/frontfile internal/format/holdsfmt"},
 	{"cmd/walctl/internal/archiving", "cmd/walctl/internal/bucket cmd/walctl/internal/content cmd/walctl/internal/keyring " +
 		"cmd/walctl/internal/logdir cmd/walctl/internal/outfile cmd/walctl/internal/progress internal/human internal/format/kind " +
 		"internal/vfs recovery segment wal wal/archive cmd/walctl/internal/stage internal/unfinished"},
@@ -40,22 +40,22 @@ var diagram = []row{
 		"segment"},
 	{"cmd/walctl/internal/census", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/picture cmd/walctl/internal/progress internal/format/raftfile cmd/walctl/internal/words " +
-		"internal/format/codec internal/vfs recovery segment wal/streams"},
+		"internal/format/codec internal/vfs recovery segment wal/streams internal/format/holdsfmt"},
 	{"cmd/walctl/internal/repair", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/verify cmd/walctl/internal/words internal/format/restoremark internal/format/kind internal/format/machinefmt " +
 		"cmd/walctl/internal/draft internal/owner internal/vfs recovery segment wal wal/streams " +
-		"cmd/walctl/internal/stage cmd/walctl/internal/transfer internal/unfinished cmd/walctl/internal/progress internal/human"},
+		"cmd/walctl/internal/stage cmd/walctl/internal/transfer internal/unfinished cmd/walctl/internal/progress internal/human internal/frontfile"},
 	{"cmd/walctl/internal/transfer", "internal/format/holdmark cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/progress cmd/walctl/internal/stream cmd/walctl/internal/words " +
 		"internal/format/restoremark internal/format/codec internal/format/kind internal/format/raftfile internal/format/streamop internal/owner internal/vfs recovery segment wal " +
-		"wal/streams cmd/walctl/internal/stage internal/unfinished"},
+		"wal/streams cmd/walctl/internal/stage internal/unfinished internal/frontfile"},
 	{"cmd/walctl/internal/stage", "cmd/walctl/internal/logdir internal/format/holdmark internal/format/kind internal/format/restoremark " +
 		"internal/unfinished internal/vfs recovery segment wal internal/format/raftfile"},
 	{"cmd/walctl/internal/verify", "internal/format/holdmark cmd/walctl/internal/content cmd/walctl/internal/logdir cmd/walctl/internal/progress " +
 		"cmd/walctl/internal/words internal/format/restoremark internal/human internal/format/kind internal/format/machinefmt internal/format/raftfile " +
 		"cmd/walctl/internal/draft internal/owner internal/format/queuefmt internal/vfs recovery segment wal wal/streams " +
-		"cmd/walctl/internal/keyring internal/unfinished"},
-	{"cmd/walctl/internal/draft", "internal/format/raftfile internal/vfs recovery segment cmd/walctl/internal/logdir"},
+		"cmd/walctl/internal/keyring internal/unfinished internal/frontfile"},
+	{"cmd/walctl/internal/draft", "internal/format/raftfile internal/vfs recovery segment cmd/walctl/internal/logdir internal/frontfile"},
 	{"cmd/walctl/internal/content", "cmd/walctl/internal/keyring cmd/walctl/internal/logdir cmd/walctl/internal/words " +
 		"internal/format/restoremark internal/format/codec internal/human internal/format/kind internal/format/machinefmt internal/format/queuefmt internal/format/raftfile " +
 		"internal/format/streamop internal/vfs recovery segment wal wal/queue wal/streams"},
@@ -63,7 +63,7 @@ var diagram = []row{
 		"wal"},
 	{"cmd/walctl/internal/progress", "cmd/walctl/internal/logdir cmd/walctl/internal/words internal/vfs"},
 	{"cmd/walctl/internal/logdir", "internal/format/holdmark internal/format/archivefile internal/format/restoremark internal/vfs recovery segment wal " +
-		"internal/unfinished"},
+		"internal/unfinished internal/frontfile"},
 	{"cmd/walctl/internal/outfile", "internal/vfs"},
 	{"cmd/walctl/internal/words", "recovery segment internal/format/kind internal/format/codec"},
 	{"cmd/walctl/internal/logtest", "internal/vfs internal/vfs/memfs segment wal"}, // for tests
@@ -85,7 +85,7 @@ var diagram = []row{
 	{"fuzz/world", "wal"},
 	{"fuzz", ""},
 	{"internal/testkit/combined", core}, // for tests
-	{"internal/testkit/oracle", "wal recovery segment internal/testkit/view internal/vfs internal/vfs/memfs"},
+	{"internal/testkit/oracle", "wal recovery segment internal/testkit/view internal/vfs internal/vfs/memfs internal/frontfile"},
 	{"fuzz/kill", "fuzz/internal/judge"},
 	{"fuzz/internal/judge", "wal"},
 	{"fuzz/mutants", ""}, // runs tests of this module, but uses none of its code
@@ -99,7 +99,7 @@ var diagram = []row{
 	{"wal/tidwallkit", "internal/detach internal/format/kind internal/vfs internal/warnings wal"},
 	{"wal/archive", "internal/detach internal/format/holdmark wal wal/internal/chansync wal/internal/inner wal/streams internal/format/archivefile " +
 		"internal/format/codec internal/format/kind internal/format/machinefmt internal/format/restoremark " +
-		"internal/format/streamop recovery segment internal/vfs internal/warnings internal/unfinished"},
+		"internal/format/streamop recovery segment internal/vfs internal/warnings internal/unfinished internal/frontfile"},
 	{"wal/queue", "internal/format/restoremark internal/detach wal wal/internal/chansync wal/internal/inner wal/internal/reserve internal/format/queuefmt segment " +
 		"internal/owner internal/spin internal/vfs internal/warnings"},
 	{"wal/machine", "internal/detach wal wal/internal/chansync wal/internal/inner wal/internal/reserve wal/internal/savewatch wal/streams " +
@@ -115,24 +115,26 @@ var diagram = []row{
 	{"wal", "wal/internal/backup wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/inner " +
 		"wal/internal/intake wal/internal/redo wal/internal/supply wal/internal/tail wal/internal/viewer " +
 		"internal/format/codec internal/format/kind internal/format/restoremark recovery segment internal/owner " +
-		"internal/vfs internal/vfs/memfs internal/warnings internal/unfinished"},
+		"internal/vfs internal/vfs/memfs internal/warnings internal/unfinished internal/frontfile"},
 	{"wal/internal/inner", "internal/detach internal/format/holdmark wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/intake wal/internal/viewer " +
-		"internal/format/codec recovery segment internal/owner internal/vfs"},
+		"internal/format/codec recovery segment internal/owner internal/vfs internal/frontfile"},
 	{"wal/internal/intake", "wal/internal/commit internal/format/codec segment"},
-	{"wal/internal/holdsfile", "internal/format/holdmark wal/internal/chain wal/internal/commit segment internal/vfs"},
-	{"wal/internal/redo", "wal/internal/chain internal/format/codec recovery segment internal/vfs internal/format/kind internal/unfinished"},
-	{"wal/internal/backup", "internal/format/codec segment internal/vfs internal/format/kind internal/format/restoremark internal/unfinished"},
-	{"wal/internal/commit", "internal/detach wal/internal/tail wal/internal/supply wal/internal/chain internal/format/codec segment internal/spin"},
-	{"wal/internal/tail", "wal/internal/supply wal/internal/chain internal/format/codec recovery segment internal/vfs internal/warnings"},
+	{"wal/internal/holdsfile", "internal/format/holdmark wal/internal/chain wal/internal/commit segment internal/vfs internal/format/holdsfmt"},
+	{"wal/internal/redo", "wal/internal/chain internal/format/codec recovery segment internal/vfs internal/format/kind internal/unfinished internal/frontfile"},
+	{"wal/internal/backup", "internal/format/codec segment internal/vfs internal/format/kind internal/format/restoremark internal/unfinished internal/frontfile"},
+	{"wal/internal/commit", "internal/detach wal/internal/tail wal/internal/supply wal/internal/chain internal/format/codec segment internal/spin internal/frontfile"},
+	{"wal/internal/tail", "wal/internal/supply wal/internal/chain internal/format/codec recovery segment internal/vfs internal/warnings internal/frontfile"},
 	{"wal/internal/supply", "segment internal/vfs"},
-	{"wal/internal/viewer", "internal/detach wal/internal/chain internal/format/codec recovery segment internal/vfs"},
+	{"wal/internal/viewer", "internal/detach wal/internal/chain internal/format/codec recovery segment internal/vfs internal/frontfile"},
 	{"wal/internal/chain", "internal/format/holdmark wal/internal/chansync internal/format/codec recovery segment internal/vfs"},
 	{"wal/internal/chansync", ""},
 	{"internal/testkit/codectest", "internal/format/codec segment"}, // for tests
-	{"internal/format/restoremark", "segment internal/vfs"},
+	{"internal/format/restoremark", "segment internal/vfs internal/frontfile"},
 	{"internal/format/kind", "internal/human internal/format/codec internal/format/machinefmt internal/owner internal/format/queuefmt internal/format/raftfile internal/format/streamop recovery segment internal/vfs"},
-	{"internal/format/codec", "recovery segment internal/human"},
-	{"recovery", "segment internal/vfs internal/unfinished"},
+	{"internal/format/codec", "recovery segment internal/human internal/frontfile"},
+	{"recovery", "segment internal/vfs internal/unfinished internal/frontfile"},
+	{"internal/frontfile", "segment internal/vfs"},
+	{"internal/format/holdsfmt", "segment"},
 	{"internal/unfinished", "segment internal/human internal/vfs"},
 	{"internal/format/machinefmt", "segment"},
 	{"internal/format/queuefmt", "segment"},
@@ -151,6 +153,7 @@ var diagram = []row{
 	{"internal/detach", ""},
 	{"segment/internal/unhash", ""},
 	{"internal/human", ""},
+	{"internal/testkit/crashes", "internal/vfs internal/vfs/memfs"}, // for tests
 	{"internal/vfs/vfstest", "internal/vfs"},
 	{"internal/vfs/memfs", "internal/vfs"},
 	{"internal/vfs", ""},
@@ -178,9 +181,9 @@ var restricted = map[string]string{
 	"reflect":         "wal/machine/options.go fuzz/... " + programs,
 	"unsafe":          "fuzz/... internal/vfs/*_windows.go internal/vfs/aligned.go internal/vfs/links_linux.go " + programs,
 	"C":               "",
-	"encoding/binary": "examples/... segment index internal/format/queuefmt internal/format/machinefmt internal/format/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/format/streamop internal/human segment/internal/unhash internal/vfs/... wal/internal/supply/supply.go internal/format/raftfile cmd/walctl/internal/stream internal/testkit/refdecoder",
+	"encoding/binary": "examples/... segment internal/frontfile index internal/format/queuefmt internal/format/machinefmt internal/format/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/format/streamop internal/human segment/internal/unhash internal/vfs/... wal/internal/supply/supply.go internal/format/raftfile cmd/walctl/internal/stream internal/testkit/refdecoder",
 
-	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/format/queuefmt segment/internal/unhash internal/testkit/view internal/testkit/damage internal/testkit/refdecoder",
+	"github.com/cespare/xxhash/v2": "segment internal/frontfile fuzz/... internal/format/queuefmt segment/internal/unhash internal/testkit/view internal/testkit/damage internal/testkit/refdecoder",
 	"golang.org/x/sys":             "internal/vfs fuzz/kill/history_linux_test.go",
 	testify:                        "",
 }

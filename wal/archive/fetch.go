@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/format/codec"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -20,8 +21,8 @@ import (
 const segmentsAtOnce, piecesAtOnce = 2, 4
 
 // fetch writes the segments in list, and returns the FRONT of p.
-func (r *restore) fetch(ctx context.Context, p piece, list []stretch) (front segment.Front, err error) {
-	front = segment.Front{First: p.First, Oldest: 1, Ended: true, Codecs: p.Codecs, Key: p.Key}
+func (r *restore) fetch(ctx context.Context, p piece, list []stretch) (front frontfile.Front, err error) {
+	front = frontfile.Front{First: p.First, Oldest: 1, Ended: true, Codecs: p.Codecs, Key: p.Key}
 	if id, err := hex.DecodeString(p.Log); err != nil || copy(front.Log[:], id) != len(front.Log) {
 		return front, damaged(pieceName(p.N), "has no id of a log")
 	}

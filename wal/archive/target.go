@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/restoremark"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -152,7 +153,7 @@ func (t *target) removeBelow(oldest uint64) error {
 }
 
 // commit makes the directory a log.
-func (t *target) commit(front segment.Front, n note) error {
+func (t *target) commit(front frontfile.Front, n note) error {
 	text, err := json.Marshal(n)
 	if err == nil {
 		err = writeFile(t.lock, t.path(noteName), append(text, '\n'))
@@ -168,7 +169,7 @@ func (t *target) commit(front segment.Front, n note) error {
 	if err != nil {
 		return err
 	}
-	if err := segment.CreateFront(t.lock, t.dir, t.path(segment.FrontName), front); err != nil {
+	if err := frontfile.Create(t.lock, t.dir, t.path(segment.FrontName), front); err != nil {
 		return err
 	}
 	return restoremark.Remove(t.lock, t.dir, unfinished.Name)

@@ -9,7 +9,7 @@ import (
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/machinefmt"
-	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 )
@@ -19,7 +19,7 @@ import (
 
 // complete lets front begin with the oldest record that the log's owner needs, and fetches the segments for that.
 // oldest is the oldest segment that was fetched.
-func (r *restore) complete(ctx context.Context, front *segment.Front, oldest stretch) error {
+func (r *restore) complete(ctx context.Context, front *frontfile.Front, oldest stretch) error {
 	k := kind.Of(r.meta)
 	if k.HasStreams && r.beginsLate && !r.AcceptLoss {
 		return fmt.Errorf("%w: the log is %s, and the archive lacks the beginning that it had at LSN %d. Choose a point by its time or its piece",
@@ -49,7 +49,7 @@ func (r *restore) complete(ctx context.Context, front *segment.Front, oldest str
 
 // reachBack fetches the segments before oldest, and lets front begin with record first. If they are gone
 // and AcceptLoss is set, it leaves front as it is.
-func (r *restore) reachBack(ctx context.Context, front *segment.Front, oldest stretch, first wal.LSN) error {
+func (r *restore) reachBack(ctx context.Context, front *frontfile.Front, oldest stretch, first wal.LSN) error {
 	list, err := r.since(ctx, oldest, first)
 	if err == nil {
 		err = r.fetchSegments(ctx, front.Log, list[1:], front.Newest)
@@ -73,7 +73,7 @@ func isGone(err error) bool {
 const orAcceptLoss = "; to restore the rest, set AcceptLoss or pass -accept-loss"
 
 // checkLog reads the restored log as its program would, and then calls Verify.
-func (r *restore) checkLog(ctx context.Context, front segment.Front) error {
+func (r *restore) checkLog(ctx context.Context, front frontfile.Front) error {
 	o := wal.Options{FS: r.FS, ReadOnly: true, Codec: r.Codec}
 	decodes := r.Codec != nil && (r.rehearsal || (*codec.Codec)(r.Codec).Encrypts())
 	if decodes && !r.rehearsal { // a restore needs neither a compressor nor AcceptPlain

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -23,7 +24,7 @@ var journalDir = filepath.Join(root, Dir)
 func (r *rig) damageFront() {
 	f, err := r.disk.FS().Open(filepath.Join(journalDir, segment.FrontName), vfs.ReadWrite)
 	require.NoError(r, err)
-	_, err = f.WriteAt(make([]byte, segment.FrontSize), 0)
+	_, err = f.WriteAt(make([]byte, frontfile.Size), 0)
 	require.NoError(r, errors.Join(err, f.Close()))
 }
 

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -167,7 +168,7 @@ func (c *Codec) Limits(record, meta int64) (int64, int64) {
 }
 
 // Mark returns f with all that it must say before c writes to the log. If f has a key, it stays.
-func (c *Codec) Mark(f segment.Front) segment.Front {
+func (c *Codec) Mark(f frontfile.Front) frontfile.Front {
 	if c.Encrypts() && f.Codecs&segment.CodecEncrypted == 0 {
 		f.Codecs, f.Key = f.Codecs|segment.CodecEncrypted, c.Key()
 	}

@@ -14,8 +14,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
-	"github.com/tidemark/tidemark/segment"
 )
 
 // Files in the directory of a log.
@@ -33,7 +33,7 @@ const (
 )
 
 // Has reports whether a log with that FRONT and these hidden files has the mark.
-func Has(front segment.Front, names []string) bool {
+func Has(front frontfile.Front, names []string) bool {
 	return front.Ended || slices.Contains(names, Mark)
 }
 

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -235,8 +236,8 @@ func sameFiles(l *wal.Log, before, now vfs.FS) error {
 // sameFront reports whether two versions of FRONT differ only in the newest segment. The log names
 // that 100 ms after Open, which a slow machine may reach.
 func sameFront(a, b []byte) bool {
-	old, _, err := segment.DecodeFront(a, "")
-	now, _, err2 := segment.DecodeFront(b, "")
+	old, _, err := frontfile.Decode(a, "")
+	now, _, err2 := frontfile.Decode(b, "")
 	return err == nil && err2 == nil &&
 		now.Log == old.Log && now.First == old.First && now.Oldest == old.Oldest && now.Newest > old.Newest &&
 		now.Trimmed == old.Trimmed && now.Length == old.Length && now.Ended == old.Ended && now.End == old.End

@@ -28,6 +28,7 @@ import (
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/restoremark"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
@@ -39,7 +40,7 @@ type Source struct {
 	Dir string
 
 	// Image returns the FRONT of a checkpoint of the log as it is now.
-	Image func() (segment.Front, error)
+	Image func() (frontfile.Front, error)
 
 	// Live says that another process may write the log, and that nothing keeps its files in place.
 	// Otherwise the segments of an image are durable, and stay as they are until Write returns.
@@ -59,8 +60,8 @@ type target struct {
 	src  Source
 	lock vfs.LockedDir
 	dir  string
-	had  []string      // names of the files that were there before, sorted
-	old  segment.Front // of the earlier checkpoint; zero: there is none
+	had  []string        // names of the files that were there before, sorted
+	old  frontfile.Front // of the earlier checkpoint; zero: there is none
 
 	log segment.LogID // of the source
 
@@ -74,7 +75,7 @@ type target struct {
 
 // image is the source at one moment.
 type image struct {
-	front   segment.Front
+	front   frontfile.Front
 	parts   []part // oldest first
 	sidecar string // "": the meta names none
 }
@@ -213,10 +214,10 @@ func (t *target) prepare() (img *image, err error) {
 }
 
 // commit makes the staged files count. FRONT is staged too, so that the renames need no space.
-func (t *target) commit(front segment.Front) error {
+func (t *target) commit(front frontfile.Front) error {
 	names := slices.Sorted(maps.Keys(t.staged))
 	t.staged[segment.FrontName] = true
-	if err := segment.CreateFront(t.lock, t.dir, t.temp(segment.FrontName), front); err != nil {
+	if err := frontfile.Create(t.lock, t.dir, t.temp(segment.FrontName), front); err != nil {
 		return err
 	}
 	if t.old.Ended { // after an error it explains the records that the target has gained
@@ -233,7 +234,7 @@ func (t *target) commit(front segment.Front) error {
 	err := t.name(segment.FrontName) // the new checkpoint counts from here on
 	if err != nil && t.old.Ended {
 		// A crash may leave either FRONT, so the files of both stay.
-		err = errors.Join(err, segment.CreateFront(t.lock, t.dir, t.path(segment.FrontName), t.old))
+		err = errors.Join(err, frontfile.Create(t.lock, t.dir, t.path(segment.FrontName), t.old))
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -34,7 +35,7 @@ func foreign(format string, args ...any) error {
 }
 
 // newer returns the error for an earlier checkpoint that has more than the source.
-func newer(old segment.Front) error {
+func newer(old frontfile.Front) error {
 	return foreign("a checkpoint that is newer than the log, up to LSN %d in %s. The log shows no truncation that explains this, "+
 		"so it may have been restored or have lost records. Keep that checkpoint, and use another directory", old.End.Last, segment.Name(old.End.ID))
 }
@@ -50,7 +51,7 @@ func (t *target) readFront() error {
 		return err
 	}
 	defer file.Close()
-	t.old, _, err = segment.ReadFront(file, path)
+	t.old, _, err = frontfile.Read(file, path)
 	return err
 }
 
@@ -83,7 +84,7 @@ func (t *target) compare(img *image) (err error) {
 
 // guessFront returns a FRONT for the segments of a target that has none. A first checkpoint was
 // interrupted there, or the file was lost.
-func (t *target) guessFront(log segment.LogID) (old segment.Front, err error) {
+func (t *target) guessFront(log segment.LogID) (old frontfile.Front, err error) {
 	for _, name := range t.had {
 		id, ok := segment.ParseName(name)
 		if !ok {
@@ -104,7 +105,7 @@ func (t *target) guessFront(log segment.LogID) (old segment.Front, err error) {
 }
 
 // compareSegments goes back from the end of old to the last segment that the source has too.
-func (t *target) compareSegments(img *image, old segment.Front) error {
+func (t *target) compareSegments(img *image, old frontfile.Front) error {
 	var past segment.Past // of old
 	more := false         // the segments that the source lacks have a record or a meta
 	for end := old.End; end.ID >= max(old.Oldest, 1); {
@@ -129,13 +130,13 @@ func (t *target) compareSegments(img *image, old segment.Front) error {
 }
 
 // truncates reports whether p began with a truncation, and is newer than old.
-func (p part) truncates(old segment.Front) bool {
+func (p part) truncates(old frontfile.Front) bool {
 	return p.end.ID > old.End.ID && p.opening.Compat&segment.CompatTruncates != 0
 }
 
 // compareShared compares the segment parts[0], which the target has up to end. more says that the
 // later segments of the target have a record or a meta.
-func (t *target) compareShared(parts []part, old segment.Front, end segment.Pin, more bool) error {
+func (t *target) compareShared(parts []part, old frontfile.Front, end segment.Pin, more bool) error {
 	ours := parts[0].end
 	if ours.Salt != end.Salt {
 		return newer(old)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -61,7 +62,7 @@ func (t *target) head(f *file, end segment.Pin) (s *segment.File, err error) {
 
 // readParts returns the segments of the source, oldest first. Dropped ones may be missing, since the checkpoint does not
 // need them.
-func (t *target) readParts(front segment.Front) (parts []part, err error) {
+func (t *target) readParts(front frontfile.Front) (parts []part, err error) {
 	hasAll := false // parts has all records of the log
 	for end := front.End; end.ID >= front.Oldest && err == nil; {
 		err = t.read(t.src.FS, segment.Path(t.src.Dir, end.ID), func(f *file) error {

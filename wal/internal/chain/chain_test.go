@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/recovery"
-	"github.com/tidemark/tidemark/segment"
 )
 
 // TestBoundsAreOfOneMoment: the log never has more than ten records, whether it is truncated at the
@@ -48,12 +48,12 @@ func TestBoundsAreOfOneMoment(t *testing.T) {
 // Between two looks, the writer appends ten records and drops ten.
 func TestBoundsFitTogetherWhileAReadOnlyLogGoesOn(t *testing.T) {
 	c := New(nil, "log")
-	c.Show(nil, &recovery.Plan{Front: segment.Front{First: 1}, Next: 10}, nil)
+	c.Show(nil, &recovery.Plan{Front: frontfile.Front{First: 1}, Next: 10}, nil)
 	var stop atomic.Bool
 	var all sync.WaitGroup
 	all.Go(func() {
 		for n := LSN(11); !stop.Load(); n += 10 {
-			c.Show(nil, &recovery.Plan{Front: segment.Front{First: n}, Next: n + 10}, nil)
+			c.Show(nil, &recovery.Plan{Front: frontfile.Front{First: n}, Next: n + 10}, nil)
 		}
 	})
 	wrong := 0

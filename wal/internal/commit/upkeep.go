@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/wal/internal/supply"
 	"github.com/tidemark/tidemark/wal/internal/tail"
 )
@@ -43,7 +43,7 @@ func (u Upkeep) Rotate() error {
 
 // Image returns the FRONT of a copy with all earlier appends, once they are durable. If the active
 // segment has records, Image ends it as Rotate does, and returns the same errors.
-func (u Upkeep) Image() (img segment.Front, err error) {
+func (u Upkeep) Image() (img frontfile.Front, err error) {
 	needs := false
 	err = u.line.lead(func(t *tail.Tail) error {
 		needs = t.NeedsSegment()

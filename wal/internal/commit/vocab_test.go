@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
-	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/supply"
 	"github.com/tidemark/tidemark/wal/internal/tail"
@@ -29,10 +29,10 @@ func open(t *testing.T, fsys vfs.FS, relaxed bool) *Line {
 	require.NoError(t, fsys.Mkdir("log"))
 	dir, err := fsys.Lock("log/LOCK")
 	require.NoError(t, err)
-	front := segment.Front{First: 1, Oldest: 1}
-	require.NoError(t, segment.CreateFront(dir, "log", "log/FRONT", front))
+	front := frontfile.Front{First: 1, Oldest: 1}
+	require.NoError(t, frontfile.Create(dir, "log", "log/FRONT", front))
 	front = front.Created()
-	file, err := segment.OpenFront(dir, "log", "log/FRONT", &front)
+	file, err := frontfile.Open(dir, "log", "log/FRONT", &front)
 	require.NoError(t, err)
 
 	logger, plan, ch := slog.New(slog.DiscardHandler), &recovery.Plan{Front: front, Next: 1}, chain.New(dir, "log")

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/format/holdmark"
+	"github.com/tidemark/tidemark/internal/format/holdsfmt"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
@@ -119,11 +120,11 @@ func (f *File) forget() {
 
 // update writes or removes the file.
 func (f *File) update() {
-	now := segment.Holds{Asked: segment.LSN(f.asked.Load()), At: time.Now()}
+	now := holdsfmt.Holds{Asked: segment.LSN(f.asked.Load()), At: time.Now()}
 	if now.Asked <= f.chain.Last.Load()+1 { // else a Reset has dropped those records
 		for _, held := range f.line.Holds() {
 			if held.LSN < now.Asked {
-				now.List = append(now.List, segment.Hold{LSN: held.LSN, Since: held.Since, Name: held.Name})
+				now.List = append(now.List, holdsfmt.Hold{LSN: held.LSN, Since: held.Since, Name: held.Name})
 			}
 		}
 	}
@@ -153,10 +154,10 @@ func (f *File) warnIfUnattended() {
 
 // segmentHolds describes the holds for which the log keeps segments that it does not need itself. It loads those segments, so
 // that HeldBytes of the chain counts them.
-func (f *File) segmentHolds() (list []segment.Hold) {
+func (f *File) segmentHolds() (list []holdsfmt.Hold) {
 	for _, h := range f.chain.Holds.All() {
 		if held := f.chain.LoadHeld(h); len(held) > 0 && held[0].LoadHead() == nil {
-			list = append(list, segment.Hold{LSN: held[0].Base(), Since: h.Since, Name: h.Name})
+			list = append(list, holdsfmt.Hold{LSN: held[0].Base(), Since: h.Since, Name: h.Name})
 		}
 	}
 	return list

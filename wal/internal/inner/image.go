@@ -4,6 +4,7 @@ import (
 	"errors"
 	"path/filepath"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -13,10 +14,10 @@ import (
 
 // Image is the log at one moment.
 type Image struct {
-	Front  segment.Front // only Log, First, Codecs and Key count
-	End    segment.Pin   // only ID, Salt and Length count; zero: the log has no segment
-	Proved int64         // bytes of the last segment that are durable, or are marks after durable groups
-	Epoch  uint64        // see Source.Epoch
+	Front  frontfile.Front // only Log, First, Codecs and Key count
+	End    segment.Pin     // only ID, Salt and Length count; zero: the log has no segment
+	Proved int64           // bytes of the last segment that are durable, or are marks after durable groups
+	Epoch  uint64          // see Source.Epoch
 
 	list     chain.List
 	unsynced bool // Proved holds only after Sync
@@ -74,14 +75,14 @@ func (s *Source) provedByFiles(id uint64) int64 {
 	return plan.Last.Proved
 }
 
-func (s *Source) readFront() (segment.Front, error) {
+func (s *Source) readFront() (frontfile.Front, error) {
 	path := filepath.Join(s.Dir, segment.FrontName)
 	file, err := s.FS.Open(path, vfs.ReadOnly)
 	if err != nil {
-		return segment.Front{}, err
+		return frontfile.Front{}, err
 	}
 	defer file.Close() // it was only read
-	front, _, err := segment.ReadFront(file, path)
+	front, _, err := frontfile.Read(file, path)
 	return front, err
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -107,13 +108,13 @@ func Separated(dir string) error {
 		"Put both back, and use journal.Open and Journal.FS. To give those records up, run walctl drop on the log", ErrNeedsJournal, dir)
 }
 
-func readFront(fsys vfs.FS, dir string) (segment.Front, error) {
+func readFront(fsys vfs.FS, dir string) (frontfile.Front, error) {
 	path := filepath.Join(dir, segment.FrontName)
 	file, err := fsys.Open(path, vfs.ReadOnly)
 	if err != nil {
-		return segment.Front{}, err
+		return frontfile.Front{}, err
 	}
 	defer file.Close() // it was only read
-	front, _, err := segment.ReadFront(file, path)
+	front, _, err := frontfile.Read(file, path)
 	return front, err
 }

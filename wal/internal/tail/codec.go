@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/format/codec"
-	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/internal/frontfile"
 )
 
 // This file brings FRONT and the meta in line with the codec.
@@ -15,7 +15,7 @@ import (
 // log, and has done no harm.
 
 // marked returns FRONT with the codecs and the key that it is to name.
-func (t *Tail) marked() segment.Front {
+func (t *Tail) marked() frontfile.Front {
 	f := t.Codec.Mark(t.front)
 	if t.rekeys {
 		f.Key = cmp.Or(t.Codec.Key(), f.Key)

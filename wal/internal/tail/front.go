@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/supply"
@@ -36,7 +37,7 @@ func (t *Tail) first() LSN {
 
 // frontOf returns the FRONT of the log as it is written, with first as its first LSN. The log needs
 // no segment before the one with the id oldest.
-func (t *Tail) frontOf(first LSN, oldest uint64) segment.Front {
+func (t *Tail) frontOf(first LSN, oldest uint64) frontfile.Front {
 	f := t.marked()
 	f.First = first
 	if list := t.next.Segments; len(list) > 0 {
@@ -56,15 +57,15 @@ func (t *Tail) frontOf(first LSN, oldest uint64) segment.Front {
 
 // updateFront replaces f by to, first in the file and then in memory. Readers of the file tell from
 // Chain.FrontWrites that a write is under way.
-func (t *Tail) updateFront(f *segment.Front, to segment.Front) error {
-	return t.changeFront(f, to, (*segment.Front).Update)
+func (t *Tail) updateFront(f *frontfile.Front, to frontfile.Front) error {
+	return t.changeFront(f, to, (*frontfile.Front).Update)
 }
 
 // changeFront is updateFront with another way to write.
-func (t *Tail) changeFront(f *segment.Front, to segment.Front, write func(*segment.Front, vfs.File, segment.Front) error) error {
+func (t *Tail) changeFront(f *frontfile.Front, to frontfile.Front, write func(*frontfile.Front, vfs.File, frontfile.Front) error) error {
 	t.chain.FrontWrites.Add(1)
 	defer t.chain.FrontWrites.Add(1)
-	file, err := segment.OwnFront(t.Dir, t.Path, filepath.Join(t.Path, segment.FrontName), t.frontFile, f)
+	file, err := frontfile.Own(t.Dir, t.Path, filepath.Join(t.Path, segment.FrontName), t.frontFile, f)
 	if errors.Is(err, vfs.ErrRemoved) {
 		return &supply.FatalError{Err: err}
 	}
@@ -78,7 +79,7 @@ func (t *Tail) changeFront(f *segment.Front, to segment.Front, write func(*segme
 // updateFull repeats an update of FRONT that has returned err, if the disk was too full for it. The
 // second one has the spare space of FRONT, and nothing else of the log takes space meanwhile. So
 // TruncateFront works on a full disk. Only the leader may call it, while no sync runs.
-func (t *Tail) updateFull(f *segment.Front, to segment.Front, err error) error {
+func (t *Tail) updateFull(f *frontfile.Front, to frontfile.Front, err error) error {
 	if !vfs.IsFull(err) || supply.IsFatal(err) {
 		return err
 	}
@@ -92,7 +93,7 @@ func (t *Tail) updateFull(f *segment.Front, to segment.Front, err error) error {
 }
 
 // writeFront writes FRONT at once. All written groups must be durable.
-func (t *Tail) writeFront(to segment.Front) error {
+func (t *Tail) writeFront(to frontfile.Front) error {
 	err := t.updateFull(&t.front, to, t.updateFront(&t.front, to))
 	if err == nil {
 		t.frontDue = time.Time{}

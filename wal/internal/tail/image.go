@@ -1,7 +1,7 @@
 package tail
 
 import (
-	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/internal/frontfile"
 )
 
 // NeedsSegment reports whether [Tail.Image] must begin a segment. It must if the active one has
@@ -16,10 +16,10 @@ func (t *Tail) NeedsSegment() bool {
 // Image returns the FRONT of a copy of the log with all ops that are written. The log writes no more
 // records to the segments of the copy. They are durable once a [Request] that follows is done. For the
 // errors, see [Tail.Rotate].
-func (t *Tail) Image() (segment.Front, error) {
+func (t *Tail) Image() (frontfile.Front, error) {
 	if t.NeedsSegment() {
 		if err := t.beginNext(); err != nil {
-			return segment.Front{}, err
+			return frontfile.Front{}, err
 		}
 	}
 	list, end := t.next.Segments, t.pin
@@ -27,7 +27,7 @@ func (t *Tail) Image() (segment.Front, error) {
 		list, end = list[:len(list)-1], t.before
 	}
 	end.Durable = end.Length
-	front := segment.Front{Log: t.front.Log, First: t.first(), Oldest: 1, Ended: true, End: end, Codecs: t.front.Codecs, Key: t.marked().Key}
+	front := frontfile.Front{Log: t.front.Log, First: t.first(), Oldest: 1, Ended: true, End: end, Codecs: t.front.Codecs, Key: t.marked().Key}
 	if len(list) > 0 {
 		front.Oldest, front.Newest = list[0].ID, end.ID
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tidemark/tidemark/internal/format/codec"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
@@ -170,11 +171,11 @@ func (t *Tail) metaSum() uint64 {
 	if t.hasDropped {
 		return 0
 	}
-	return segment.SumMeta(t.active.Header().Salt, cmp.Or(t.written.meta, &codec.Meta{}).Stored)
+	return frontfile.SumMeta(t.active.Header().Salt, cmp.Or(t.written.meta, &codec.Meta{}).Stored)
 }
 
 // closingFront returns the last FRONT of this run. With Early, it first leaves a segment for the next run.
-func (t *Tail) closingFront() segment.Front {
+func (t *Tail) closingFront() frontfile.Front {
 	to := t.frontOf(t.chain.First.Load(), 0)
 	if t.Early {
 		to.Ready = t.supply.Leave()

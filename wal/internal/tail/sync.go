@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/supply"
@@ -36,9 +37,9 @@ type job struct {
 	at    progress   // durable after the job
 	began time.Time
 
-	requests  int           // the first requests of Tail.requests are done after the job
-	front     segment.Front // FRONT as it is in the file
-	to        segment.Front // with writes: what the job writes to FRONT
+	requests  int             // the first requests of Tail.requests are done after the job
+	front     frontfile.Front // FRONT as it is in the file
+	to        frontfile.Front // with writes: what the job writes to FRONT
 	writes    bool
 	truncates bool // to drops records or segments
 	grows     bool // to has a new size of the newest file
@@ -95,7 +96,7 @@ func (j *job) run(t *Tail) {
 	if j.writes {
 		j.frontErr = t.updateFront(&j.front, j.to)
 	} else if j.announces {
-		j.frontErr = t.changeFront(&j.front, j.to, (*segment.Front).Announce)
+		j.frontErr = t.changeFront(&j.front, j.to, (*frontfile.Front).Announce)
 	}
 }
 

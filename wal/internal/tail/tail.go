@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/format/codec"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -72,7 +73,7 @@ type Tail struct {
 	dropped    []*chain.Segment // by truncations that may not be durable yet
 	hasDropped bool             // dropped has had a segment since Open
 
-	front     segment.Front // as it is in the file
+	front     frontfile.Front // as it is in the file
 	frontFile vfs.File
 	announced uint64    // the newest segment that FRONT was to name without a sync
 	grown     growth    // the newest one that FRONT was to note
@@ -105,7 +106,7 @@ type retired struct {
 
 // New returns the Tail of the log that plan describes. file is FRONT, and front is its content. The
 // Tail closes file. The caller calls Resume before it writes.
-func New(c Config, ch *chain.Chain, s *supply.Supply, plan *recovery.Plan, front segment.Front, file vfs.File) *Tail {
+func New(c Config, ch *chain.Chain, s *supply.Supply, plan *recovery.Plan, front frontfile.Front, file vfs.File) *Tail {
 	t := &Tail{Config: c, chain: ch, supply: s, undamaged: len(plan.Report.Corruptions) == 0, pin: plan.Pin, front: front, frontFile: file}
 	t.next.Segments = *ch.List()
 	if plan.Last != nil && len(plan.Chain) > 0 {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -108,7 +109,7 @@ func (v *Viewer) readFront(s *dirState) error {
 		return err
 	}
 	defer file.Close()
-	s.front, err = readUpTo(new(vfs.Holes).Around(file), 0, segment.FrontSize) // one slot is enough
+	s.front, err = readUpTo(new(vfs.Holes).Around(file), 0, frontfile.Size) // one slot is enough
 	return err
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/format/codec"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -152,7 +153,7 @@ func (v *Viewer) followFront(now dirState) bool {
 	if bytes.Equal(now.front, v.saw.front) {
 		return true
 	}
-	front, _, err := segment.DecodeFront(now.front, segment.FrontName)
+	front, _, err := frontfile.Decode(now.front, segment.FrontName)
 	if err != nil || front.Log != v.log {
 		return false
 	}

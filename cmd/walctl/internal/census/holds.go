@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/internal/format/holdsfmt"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -17,7 +18,7 @@ const holdsMost = 1 << 20
 
 // Holds returns the file HOLDS of the log, or nil if there is none. kept is the bytes of the segments that could be
 // removed without the holds.
-func Holds(dir logdir.Dir) (_ *segment.Holds, kept int64, err error) {
+func Holds(dir logdir.Dir) (_ *holdsfmt.Holds, kept int64, err error) {
 	s, err := dir.Survey()
 	if err != nil {
 		return nil, 0, err
@@ -34,7 +35,7 @@ func Holds(dir logdir.Dir) (_ *segment.Holds, kept int64, err error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	holds, err := segment.DecodeHolds(b)
+	holds, err := holdsfmt.Decode(b)
 	if err != nil {
 		return nil, 0, fmt.Errorf("holds: %s: %w", dir.Path, err)
 	}

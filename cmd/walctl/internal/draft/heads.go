@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -233,14 +234,14 @@ func withLostEnd(cfg recovery.Config, gaps []recovery.Piece, last segment.LSN) (
 	return append(gaps, end), nil
 }
 
-func (d *Dir) readFront() (segment.Front, error) {
+func (d *Dir) readFront() (frontfile.Front, error) {
 	path := filepath.Join(d.path, segment.FrontName)
 	f, err := d.Open(path, vfs.ReadOnly)
 	if err != nil {
-		return segment.Front{}, err
+		return frontfile.Front{}, err
 	}
 	defer f.Close() // it was only read
-	front, _, err := segment.ReadFront(f, path)
+	front, _, err := frontfile.Read(f, path)
 	return front, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -35,12 +36,12 @@ func IsFront(fsys vfs.FS, path string) (bool, error) {
 		return false, err
 	}
 	defer file.Close()
-	for _, off := range []int64{0, segment.FrontSize / 2} {
+	for _, off := range []int64{0, frontfile.Size / 2} {
 		var b [8]byte
 		if _, err := file.ReadAt(b[:], off); err != nil && err != io.EOF {
 			return false, err
 		}
-		if segment.IsFront(b[:]) {
+		if frontfile.IsFront(b[:]) {
 			return true, nil
 		}
 	}

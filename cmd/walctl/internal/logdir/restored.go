@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/tidemark/tidemark/internal/format/restoremark"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -54,12 +55,12 @@ func (d Dir) end() error {
 		return err
 	}
 	had := plan.Front
-	front := segment.Front{Log: had.Log, First: had.First, Oldest: 1, Ended: true, End: plan.Pin, Codecs: had.Codecs, Key: had.Key}
+	front := frontfile.Front{Log: had.Log, First: had.First, Oldest: 1, Ended: true, End: plan.Pin, Codecs: had.Codecs, Key: had.Key}
 	if len(plan.Chain) > 0 {
 		front.Oldest = plan.Chain[0]
 		front.Newest = plan.Pin.ID
 	}
-	return segment.CreateFront(d.FS, d.Path, filepath.Join(d.Path, segment.FrontName), front)
+	return frontfile.Create(d.FS, d.Path, filepath.Join(d.Path, segment.FrontName), front)
 }
 
 // note makes a durable note of a restore that names no archive. It keeps a note that is there, unless a crash has left it empty.

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -21,9 +22,9 @@ type Survey struct {
 	recovery.Layout
 	Single bool // Dir.Path is the file of one segment
 
-	Front      segment.Front // zero with FrontErr
-	FrontWhole bool          // both slots verify
-	FrontErr   error         // FRONT is missing, damaged or of a newer version
+	Front      frontfile.Front // zero with FrontErr
+	FrontWhole bool            // both slots verify
+	FrontErr   error           // FRONT is missing, damaged or of a newer version
 
 	// Only from [Dir.Examine].
 	Plan    *recovery.Plan
@@ -89,15 +90,15 @@ func (d Dir) surveyOnce() (*Survey, error) {
 	return s, nil
 }
 
-// ReadFront is [segment.ReadFront] for the FRONT in d.
-func (d Dir) ReadFront() (front segment.Front, whole bool, err error) {
+// ReadFront is [frontfile.Read] for the FRONT in d.
+func (d Dir) ReadFront() (front frontfile.Front, whole bool, err error) {
 	path := filepath.Join(d.Path, segment.FrontName)
 	file, err := d.FS.Open(path, vfs.ReadOnly)
 	if err != nil {
 		return front, false, err
 	}
 	defer file.Close()
-	return segment.ReadFront(file, path)
+	return frontfile.Read(file, path)
 }
 
 // FindRenamed arranges s again, and takes the files with a wrong name for the segments that their headers

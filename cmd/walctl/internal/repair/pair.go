@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -22,7 +23,7 @@ type pair struct {
 	// Set at the beginning.
 	ctx      context.Context
 	target   *target
-	front    segment.Front
+	front    frontfile.Front
 	link     recovery.Link
 	isNewest bool // no later segment has begun
 

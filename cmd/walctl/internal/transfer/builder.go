@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -119,7 +120,7 @@ func (b *builder) declare() error {
 	if err != nil {
 		return err
 	}
-	front, _, err := segment.ReadFront(file, path)
+	front, _, err := frontfile.Read(file, path)
 	if to := front; err == nil {
 		to.Codecs = b.codecs
 		to.Key = b.key

@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
 	"github.com/tidemark/tidemark/internal/format/kind"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -95,7 +96,7 @@ func (r *readable) addGap(p recovery.Piece) {
 }
 
 // isAll reports whether these are all records of the log.
-func (r *readable) isAll(front segment.Front, expect segment.LSN) bool {
+func (r *readable) isAll(front frontfile.Front, expect segment.LSN) bool {
 	return r.missing == nil && r.next > expect && r.next >= front.First
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -44,14 +45,14 @@ func newerSurplus(plan *recovery.Plan) []recovery.Surplus {
 func isUnreadable(s recovery.Surplus) bool { return s.First == 0 && !s.Meta }
 
 // stagedFront returns the FRONT that a backup makes durable before it adds segments. It is zero if there is none.
-func stagedFront(cfg recovery.Config) (front segment.Front) {
+func stagedFront(cfg recovery.Config) (front frontfile.Front) {
 	path := filepath.Join(cfg.Dir, segment.FrontName+segment.TempExt)
 	file, err := cfg.FS.Open(path, vfs.ReadOnly)
 	if err != nil {
 		return front
 	}
 	defer file.Close() // it was only read
-	front, _, _ = segment.ReadFront(file, path)
+	front, _, _ = frontfile.Read(file, path)
 	return front
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/machinefmt"
+	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -147,7 +148,7 @@ func (u *Unreadable) LosesNewest() bool {
 // frontHasMeta reports whether Close has noted that the newest readable meta, or none, is in force.
 func (u *Unreadable) frontHasMeta() bool {
 	p := u.passed
-	return p.Last != nil && p.Front.Trimmed == p.Last.ID && p.Front.MetaSum == segment.SumMeta(p.Last.Header.Salt, p.Meta)
+	return p.Last != nil && p.Front.Trimmed == p.Last.ID && p.Front.MetaSum == frontfile.SumMeta(p.Last.Header.Salt, p.Meta)
 }
 
 func (u *Unreadable) hidesEnd() bool {

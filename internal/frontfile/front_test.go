@@ -1,22 +1,25 @@
-package segment
+package frontfile
 
 import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"io/fs"
 	"slices"
 	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/testkit/crashes"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
+	"github.com/tidemark/tidemark/segment"
 )
 
 var (
-	oldFront = Front{Log: LogID{1, 2}, First: 5, Oldest: 1, Newest: 3}
-	newFront = Front{Log: LogID{1, 2}, First: 900, Oldest: 4, Newest: 7, Trimmed: 7, Length: 5000}
+	oldFront = Front{Log: segment.LogID{1, 2}, First: 5, Oldest: 1, Newest: 3}
+	newFront = Front{Log: segment.LogID{1, 2}, First: 900, Oldest: 4, Newest: 7, Trimmed: 7, Length: 5000}
 )
 
 // says returns what f says, without which of its writings it is.
@@ -32,7 +35,7 @@ func frontBytes(t testing.TB) []byte {
 }
 
 func resumSlots(b []byte) {
-	for off := int64(0); off < FrontSize; off += slotSize {
+	for off := int64(0); off < Size; off += slotSize {
 		slot := b[off:][:slotSize]
 		binary.LittleEndian.PutUint64(slot[frtSum:], slotSum(slot, off))
 	}
@@ -40,13 +43,13 @@ func resumSlots(b []byte) {
 
 func TestFrontSurvivesDamageToOneSlot(t *testing.T) {
 	b := frontBytes(t)
-	f, whole, err := DecodeFront(b, "x")
+	f, whole, err := Decode(b, "x")
 	require.NoError(t, err)
 	require.True(t, whole)
 	require.Equal(t, oldFront, f.says())
 	for off := range b {
 		b[off] ^= 1 << (off % 8)
-		f, whole, err := DecodeFront(b, "x")
+		f, whole, err := Decode(b, "x")
 		require.NoError(t, err, "%d", off)
 		require.False(t, whole, "%d", off)
 		require.Equal(t, oldFront, f.says())
@@ -58,10 +61,10 @@ func TestFrontWithoutAValidSlotIsCorrupt(t *testing.T) {
 	b := frontBytes(t)
 	b[100] ^= 1
 	b[slotSize+200] ^= 1
-	for _, b := range [][]byte{b, nil, make([]byte, FrontSize), b[:slotSize], frontBytes(t)[:slotSize-1]} {
-		_, _, err := DecodeFront(b, "x")
-		require.ErrorIs(t, err, ErrCorrupt)
-		require.NotErrorIs(t, err, ErrVersion)
+	for _, b := range [][]byte{b, nil, make([]byte, Size), b[:slotSize], frontBytes(t)[:slotSize-1]} {
+		_, _, err := Decode(b, "x")
+		require.ErrorIs(t, err, segment.ErrCorrupt)
+		require.NotErrorIs(t, err, segment.ErrVersion)
 	}
 }
 
@@ -69,7 +72,7 @@ func TestFrontWithoutAValidSlotIsCorrupt(t *testing.T) {
 func TestFrontSlotIsValidOnlyInItsPlace(t *testing.T) {
 	b := frontBytes(t)
 	copy(b[slotSize:], b[:slotSize])
-	f, whole, err := DecodeFront(b, "x")
+	f, whole, err := Decode(b, "x")
 	require.NoError(t, err)
 	require.False(t, whole)
 	require.Equal(t, uint64(6), f.generation)
@@ -79,12 +82,12 @@ func TestFrontWithTheHigherGenerationCounts(t *testing.T) {
 	for _, generation := range []uint64{1, 2, 7, 8, 1 << 40} {
 		a, b := oldFront, newFront
 		a.generation, b.generation = generation, generation+1
-		buf := make([]byte, FrontSize)
+		buf := make([]byte, Size)
 		older := int64(generation%2) * slotSize
 		b.off = slotSize - older
 		copy(buf[older:], a.encode(older))
 		copy(buf[b.off:], b.encode(b.off))
-		f, whole, err := DecodeFront(buf, "x")
+		f, whole, err := Decode(buf, "x")
 		require.NoError(t, err)
 		require.True(t, whole)
 		require.Equal(t, b, f)
@@ -99,20 +102,25 @@ func TestFrontOfANewerVersionIsNotDamage(t *testing.T) {
 		if off >= frtIncompat {
 			resumSlots(b)
 		}
-		_, _, err := DecodeFront(b, "x")
-		require.ErrorIs(t, err, ErrVersion, "%d", off)
-		require.NotErrorIs(t, err, ErrCorrupt)
+		_, _, err := Decode(b, "x")
+		require.ErrorIs(t, err, segment.ErrVersion, "%d", off)
+		require.NotErrorIs(t, err, segment.ErrCorrupt)
 	}
 	b := frontBytes(t)
 	b[frtVersion], b[slotSize+500] = 2, 1 // one newer, one damaged
-	_, _, err := DecodeFront(b, "x")
-	require.ErrorIs(t, err, ErrVersion)
+	_, _, err := Decode(b, "x")
+	require.ErrorIs(t, err, segment.ErrVersion)
 }
 
+// closed is a file that cannot be read.
+type closed struct{}
+
+func (closed) ReadAt([]byte, int64) (int, error) { return 0, fs.ErrClosed }
+
 func TestReadFrontFailsAsTheFileDoes(t *testing.T) {
-	_, _, err := ReadFront(failing{}, "x")
-	require.Equal(t, errRead, err)
-	f, _, err := ReadFront(bytes.NewReader(append(frontBytes(t), "more"...)), "x")
+	_, _, err := Read(closed{}, "x")
+	require.Equal(t, fs.ErrClosed, err)
+	f, _, err := Read(bytes.NewReader(append(frontBytes(t), "more"...)), "x")
 	require.NoError(t, err)
 	require.Equal(t, oldFront, f.says())
 }
@@ -121,7 +129,7 @@ func TestCreateFrontSyncsBeforeItNames(t *testing.T) {
 	fsys := memfs.NewTrace(memfs.NewMem())
 	require.NoError(t, fsys.Mkdir("log"))
 	fsys.Take()
-	require.NoError(t, CreateFront(fsys, "log", "log/FRONT", oldFront))
+	require.NoError(t, Create(fsys, "log", "log/FRONT", oldFront))
 	require.Equal(t, `create FRONT.tmp
 write FRONT.tmp 0+8192
 sync FRONT.tmp
@@ -132,18 +140,18 @@ close FRONT
 }
 
 // TestCrashLeavesNoHalfOfFront looks at each state that a crash at any call of
-// CreateFront can leave: FRONT is whole, or it is not there.
+// Create can leave: FRONT is whole, or it is not there.
 func TestCrashLeavesNoHalfOfFront(t *testing.T) {
 	there := 0
-	onCrash(t, func(fsys vfs.FS) {
-		require.NoError(t, CreateFront(fsys, "log", "log/FRONT", oldFront))
+	crashes.Each(t, func(fsys vfs.FS) {
+		require.NoError(t, Create(fsys, "log", "log/FRONT", oldFront))
 	}, func(image *memfs.Mem, done bool) {
 		file, err := image.Open("log/FRONT", vfs.ReadOnly)
 		if err != nil {
 			require.False(t, done)
 			return
 		}
-		f, whole, err := ReadFront(file, "FRONT")
+		f, whole, err := Read(file, "FRONT")
 		require.NoError(t, err)
 		require.True(t, whole)
 		require.Equal(t, oldFront, f.says())
@@ -158,8 +166,8 @@ func TestCrashInUpdateLeavesTheOldOrTheNew(t *testing.T) {
 	for _, failAt := range []int{-1, 0} {
 		states := []Front{oldFront} // that may be found
 		seen := map[Front]int{}
-		onCrash(t, func(crash vfs.FS) {
-			require.NoError(t, CreateFront(crash, "log", "log/FRONT", oldFront))
+		crashes.Each(t, func(crash vfs.FS) {
+			require.NoError(t, Create(crash, "log", "log/FRONT", oldFront))
 			faulty := memfs.NewFaulty(crash)
 			f, file := openFront(t, faulty)
 			states = []Front{oldFront, newFront}
@@ -177,7 +185,7 @@ func TestCrashInUpdateLeavesTheOldOrTheNew(t *testing.T) {
 			require.NoError(t, f.Update(file, again))
 			states = states[1:]
 		}, func(image *memfs.Mem, done bool) {
-			if names, _ := image.List("log"); !slices.Contains(names, FrontName) {
+			if names, _ := image.List("log"); !slices.Contains(names, segment.FrontName) {
 				return // it is being made
 			}
 			f, _ := openFront(t, image)
@@ -195,14 +203,14 @@ func TestFailedUpdateSaysWhetherTheOldOneCounts(t *testing.T) {
 		at, short := i/3, []int{0, 512, slotSize - 1}[i%3]
 		faulty := memfs.NewFaulty(memfs.NewMem())
 		require.NoError(t, faulty.Mkdir("log"))
-		require.NoError(t, CreateFront(faulty, "log", "log/FRONT", oldFront))
+		require.NoError(t, Create(faulty, "log", "log/FRONT", oldFront))
 		f, file := openFront(t, faulty)
 		before := f
 		faulty.Set(memfs.Fault{Match: isChange, At: at, Short: short})
 		err := f.Update(file, newFront)
 		require.ErrorIs(t, err, syscall.EIO)
 		require.Equal(t, before, f)
-		var unknown *SyncError
+		var unknown *segment.SyncError
 		require.Equal(t, at > 0 || short > 0, errors.As(err, &unknown), "call %d, %d bytes", at, short)
 		if at == 0 && short == 0 {
 			now, _ := openFront(t, faulty)
@@ -215,7 +223,7 @@ func TestFailedUpdateSaysWhetherTheOldOneCounts(t *testing.T) {
 func TestUpdateWithSpaceForOneSlot(t *testing.T) {
 	faulty := memfs.NewFaulty(memfs.NewMem())
 	require.NoError(t, faulty.Mkdir("log"))
-	require.NoError(t, CreateFront(faulty, "log", "log/FRONT", oldFront))
+	require.NoError(t, Create(faulty, "log", "log/FRONT", oldFront))
 	f, file := openFront(t, faulty)
 	for range 3 {
 		faulty.Set(memfs.Fault{Match: isWrite, At: 1, Err: syscall.ENOSPC})
@@ -238,7 +246,7 @@ func TestFrontAsksAgainForItsSpaceAfterAnyError(t *testing.T) {
 	mem := memfs.NewMem()
 	mem.CopyOnWrite()
 	require.NoError(t, mem.Mkdir("log"))
-	require.NoError(t, CreateFront(mem, "log", "log/FRONT", oldFront))
+	require.NoError(t, Create(mem, "log", "log/FRONT", oldFront))
 	f, file := openFront(t, mem)
 	require.NoError(t, f.stock(file))
 	for range 3 {
@@ -261,7 +269,7 @@ func openFront(t testing.TB, fsys vfs.FS) (Front, vfs.File) {
 	t.Helper()
 	file, err := fsys.Open("log/FRONT", vfs.ReadWrite)
 	require.NoError(t, err)
-	f, _, err := ReadFront(file, "FRONT")
+	f, _, err := Read(file, "FRONT")
 	require.NoError(t, err)
 	return f, file
 }
@@ -273,7 +281,7 @@ func isChange(c vfs.Call) bool { return c.Op.Mutates() }
 func TestFrontIsSettledWhenBothSlotsSayTheSame(t *testing.T) {
 	faulty := memfs.NewFaulty(memfs.NewMem())
 	require.NoError(t, faulty.Mkdir("log"))
-	require.NoError(t, CreateFront(faulty, "log", "log/FRONT", oldFront))
+	require.NoError(t, Create(faulty, "log", "log/FRONT", oldFront))
 	f, file := openFront(t, faulty)
 	require.True(t, f.Settled())
 	faulty.Set(memfs.Fault{Match: isChange, At: 1, Sticky: true})
@@ -289,7 +297,7 @@ func TestFrontIsSettledWhenBothSlotsSayTheSame(t *testing.T) {
 	require.True(t, f.Settled())
 	b := frontBytes(t)
 	b[70]++
-	f, _, err := DecodeFront(b, "x")
+	f, _, err := Decode(b, "x")
 	require.NoError(t, err)
 	require.False(t, f.Settled())
 }
@@ -298,15 +306,15 @@ func TestFrontIsSettledWhenBothSlotsSayTheSame(t *testing.T) {
 // FRONT, and the other name always has what it had.
 func TestFrontWithAnotherNameIsNotWritten(t *testing.T) {
 	linked, seen := false, map[Front]int{}
-	onCrash(t, func(crash vfs.FS) {
+	crashes.Each(t, func(crash vfs.FS) {
 		linked = false
-		require.NoError(t, CreateFront(crash, "log", "log/FRONT", oldFront))
+		require.NoError(t, Create(crash, "log", "log/FRONT", oldFront))
 		require.NoError(t, crash.Link("log/FRONT", "log/backup"))
 		require.NoError(t, crash.SyncDir("log"))
 		linked = true
 		f, file := openFront(t, crash)
 		require.NoError(t, file.Close())
-		file, err := OpenFront(crash, "log", "log/FRONT", &f)
+		file, err := Open(crash, "log", "log/FRONT", &f)
 		require.NoError(t, err)
 		require.NoError(t, f.Update(file, newFront))
 	}, func(image *memfs.Mem, done bool) {

@@ -1,6 +1,10 @@
-package segment
+package frontfile
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/tidemark/tidemark/segment"
+)
 
 // This file has the part of FRONT that ends a checkpoint. Section 8.
 
@@ -29,26 +33,26 @@ func (f Front) encodeEnd(b []byte) {
 }
 
 // decodeEnd returns the end in a slot. All bytes before it are durable.
-func decodeEnd(b []byte) (ended bool, end Pin) {
+func decodeEnd(b []byte) (ended bool, end segment.Pin) {
 	ended = binary.LittleEndian.Uint64(b[frtIncompat:])&incompatEnded != 0
 	id, length := binary.LittleEndian.Uint64(b[frtEndID:]), int64(binary.LittleEndian.Uint64(b[frtEndLength:]))
 	if !ended || id == 0 {
-		return ended, Pin{}
+		return ended, segment.Pin{}
 	}
-	return true, Pin{
+	return true, segment.Pin{
 		ID:      id,
 		Salt:    binary.LittleEndian.Uint64(b[frtEndSalt:]),
 		Length:  length,
 		Durable: length,
 		Chain:   binary.LittleEndian.Uint64(b[frtEndChain:]),
-		Last:    LSN(binary.LittleEndian.Uint64(b[frtEndLast:])),
+		Last:    segment.LSN(binary.LittleEndian.Uint64(b[frtEndLast:])),
 	}
 }
 
 // validEnd reports whether the end in a slot is in range.
 func validEnd(b []byte) bool {
 	_, end := decodeEnd(b)
-	return end.ID == 0 || HeaderSize <= end.Length && end.Length <= maxSegmentBytes
+	return end.ID == 0 || segment.HeaderSize <= end.Length && end.Length <= maxSegmentBytes
 }
 
 // EndInRange reports whether the segment in which f ends the log is from Oldest to Newest, if there

@@ -1,10 +1,12 @@
-package segment
+package frontfile
 
 import (
 	"bytes"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/segment"
 )
 
 func TestSlotsAreReadOneByOne(t *testing.T) {
@@ -22,13 +24,13 @@ func TestSlotsAreReadOneByOne(t *testing.T) {
 	slots, err = ReadSlots(bytes.NewReader(b), "FRONT")
 	require.NoError(t, err)
 	require.NoError(t, slots[0].Err)
-	require.ErrorIs(t, slots[1].Err, ErrCorrupt)
+	require.ErrorIs(t, slots[1].Err, segment.ErrCorrupt)
 	require.Equal(t, oldFront.First^8, slots[1].First)
 
 	b[frtVersion] = 2
 	slots, err = ReadSlots(bytes.NewReader(b[:slotSize+100]), "FRONT")
 	require.NoError(t, err)
-	require.ErrorIs(t, slots[0].Err, ErrVersion)
+	require.ErrorIs(t, slots[0].Err, segment.ErrVersion)
 	require.ErrorContains(t, slots[1].Err, "at 4196: the file ends inside a slot")
 	require.Equal(t, oldFront.Log, slots[1].Log)
 	require.True(t, IsFront(b))

@@ -1,28 +1,29 @@
-package segment
+package frontfile
 
 import (
 	"errors"
 	"io/fs"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
 )
 
 // This file creates and updates the file FRONT. front.go has its format.
 
-// CreateFront makes FRONT. When it returns nil, the log exists durably. After an error, the log may
+// Create makes FRONT. When it returns nil, the log exists durably. After an error, the log may
 // exist or not.
-func CreateFront(fsys vfs.FS, dir, path string, f Front) error {
-	file, err := createFront(fsys, dir, path, f)
+func Create(fsys vfs.FS, dir, path string, f Front) error {
+	file, err := create(fsys, dir, path, f)
 	if err != nil {
 		return err
 	}
 	return file.Close()
 }
 
-// createFront is CreateFront, and returns the open file.
-func createFront(fsys vfs.FS, dir, path string, f Front) (vfs.File, error) {
+// create is Create, and returns the open file.
+func create(fsys vfs.FS, dir, path string, f Front) (vfs.File, error) {
 	f = f.Created()
-	temp := path + TempExt
+	temp := path + segment.TempExt
 	file, err := fsys.Create(temp)
 	if errors.Is(err, fs.ErrExist) { // an earlier attempt has left it
 		if err = fsys.Remove(temp); err == nil {
@@ -54,13 +55,13 @@ func createFront(fsys vfs.FS, dir, path string, f Front) (vfs.File, error) {
 	return file, nil
 }
 
-// OpenFront opens FRONT for [Front.Update]. f is its content. It replaces a file with a bad sector, and fails as [OwnFront] does.
-func OpenFront(fsys vfs.FS, dir, path string, f *Front) (vfs.File, error) {
+// Open opens FRONT for [Front.Update]. f is its content. It replaces a file with a bad sector, and fails as [Own] does.
+func Open(fsys vfs.FS, dir, path string, f *Front) (vfs.File, error) {
 	file, err := fsys.Open(path, vfs.ReadWrite)
 	if err != nil {
 		return nil, err
 	}
-	own, err := OwnFront(fsys, dir, path, file, f)
+	own, err := Own(fsys, dir, path, file, f)
 	if err == nil && f.unreadable {
 		own, err = leaveBadSector(fsys, dir, path, file, f)
 	}
@@ -75,22 +76,22 @@ func OpenFront(fsys vfs.FS, dir, path string, f *Front) (vfs.File, error) {
 // leaveBadSector replaces file, which is FRONT, by a new one. An update syncs only one slot, and that may be the
 // one that cannot be read. If the disk is full, file stays.
 func leaveBadSector(fsys vfs.FS, dir, path string, file vfs.File, f *Front) (vfs.File, error) {
-	own, err := replaceFront(fsys, dir, path, file, f)
-	var unsure *SyncError
+	own, err := replace(fsys, dir, path, file, f)
+	var unsure *segment.SyncError
 	if vfs.IsFull(err) && !errors.As(err, &unsure) {
 		return file, nil
 	}
 	return own, err
 }
 
-// OwnFront returns file, which is FRONT, if it has no other name. If it has one, as in a backup
-// made of hard links, OwnFront replaces FRONT by a new file, so that the backup stays as it is.
+// Own returns file, which is FRONT, if it has no other name. If it has one, as in a backup
+// made of hard links, Own replaces FRONT by a new file, so that the backup stays as it is.
 // That takes 8 KiB on the disk. A crash leaves the old file or the new one. Both say the same.
 //
-// After an error file is still FRONT, with one exception. After a [SyncError] either file may be
+// After an error file is still FRONT, with one exception. After a [segment.SyncError] either file may be
 // FRONT, and the caller must write to neither. The error is [vfs.ErrRemoved] if FRONT was removed
 // or replaced.
-func OwnFront(fsys vfs.FS, dir, path string, file vfs.File, f *Front) (vfs.File, error) {
+func Own(fsys vfs.FS, dir, path string, file vfs.File, f *Front) (vfs.File, error) {
 	info, err := file.Stat()
 	switch {
 	case err != nil:
@@ -100,12 +101,12 @@ func OwnFront(fsys vfs.FS, dir, path string, file vfs.File, f *Front) (vfs.File,
 	case info.Links == 1:
 		return file, nil
 	}
-	return replaceFront(fsys, dir, path, file, f)
+	return replace(fsys, dir, path, file, f)
 }
 
-// replaceFront closes file and returns a new FRONT that says the same. It fails as [OwnFront] does.
-func replaceFront(fsys vfs.FS, dir, path string, file vfs.File, f *Front) (vfs.File, error) {
-	own, err := createFront(fsys, dir, path, *f)
+// replace closes file and returns a new FRONT that says the same. It fails as [Own] does.
+func replace(fsys vfs.FS, dir, path string, file vfs.File, f *Front) (vfs.File, error) {
+	own, err := create(fsys, dir, path, *f)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +116,7 @@ func replaceFront(fsys vfs.FS, dir, path string, file vfs.File, f *Front) (vfs.F
 	return own, nil
 }
 
-// Created returns f with the fields about its slots that it has after [CreateFront].
+// Created returns f with the fields about its slots that it has after [Create].
 func (f Front) Created() Front {
 	f.generation, f.off, f.settled = 2, 0, true
 	f.unreadable = false
@@ -129,7 +130,7 @@ func (f Front) Created() Front {
 // Update does not sync the second slot, which only matters if the first one is damaged later. The
 // next Update syncs it, or the operating system writes it to the disk.
 //
-// After a [SyncError] either content may count. Do not call Update again. After any other error the
+// After a [segment.SyncError] either content may count. Do not call Update again. After any other error the
 // old content counts, and Update may be called again. If there is no space for the second slot,
 // Update returns nil, since the first one is durable. The next Update begins with the other slot.
 //
@@ -221,4 +222,12 @@ func (f *Front) Restock(file vfs.File) error {
 		return nil
 	}
 	return f.stock(file)
+}
+
+// syncError marks err as one after which either content of FRONT may count.
+func syncError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &segment.SyncError{Err: err}
 }

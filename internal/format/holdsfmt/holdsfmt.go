@@ -1,24 +1,28 @@
-package segment
+// Package holdsfmt encodes and decodes the file HOLDS in the directory of a log. It is a text for people, and means
+// nothing to readers.
+package holdsfmt
 
 import (
 	"bytes"
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/tidemark/tidemark/segment"
 )
 
 // Holds is the content of the file HOLDS. It says why records are still there although
 // TruncateFront should have dropped them.
 type Holds struct {
-	Asked LSN       // a TruncateFront was to drop all records before this one
-	At    time.Time // when this was written
-	List  []Hold    // those that kept some of them, the lowest LSN first
+	Asked segment.LSN // a TruncateFront was to drop all records before this one
+	At    time.Time   // when this was written
+	List  []Hold      // those that kept some of them, the lowest LSN first
 }
 
 // Hold is a hold of a log.
 type Hold struct {
-	LSN   LSN       // of the first record that it keeps
-	Since time.Time // when it began
+	LSN   segment.LSN // of the first record that it keeps
+	Since time.Time   // when it began
 	Name  string
 }
 
@@ -40,8 +44,8 @@ func (h Holds) Encode() []byte {
 	return b.Bytes()
 }
 
-// DecodeHolds reads the file HOLDS from its bytes. It ignores lines that it does not know.
-func DecodeHolds(b []byte) (Holds, error) {
+// Decode reads the file HOLDS from its bytes. It ignores lines that it does not know.
+func Decode(b []byte) (Holds, error) {
 	var h Holds
 	for line := range strings.Lines(string(b)) {
 		var at string
@@ -59,11 +63,11 @@ func DecodeHolds(b []byte) (Holds, error) {
 			h.List = append(h.List, hold)
 		}
 		if err != nil {
-			return h, fmt.Errorf("segment: %s: line %q: %w", HoldsName, line, err)
+			return h, fmt.Errorf("%s: line %q: %w", segment.HoldsName, line, err)
 		}
 	}
 	if h.Asked == 0 {
-		return h, fmt.Errorf("segment: %s: no line begins with \"asked\"", HoldsName)
+		return h, fmt.Errorf("%s: no line begins with \"asked\"", segment.HoldsName)
 	}
 	return h, nil
 }

@@ -1,20 +1,26 @@
-package segment
+// Package frontfile reads and writes the file FRONT, which has a few facts about a whole log. The comment of package
+// segment is the normative text of its format, and "Section 8" refers to that.
+package frontfile
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
 )
 
 // Front is the content of the file FRONT. Section 8.
 type Front struct {
-	Log    LogID
-	First  LSN    // the first LSN or, if the log is empty, the next one
-	Oldest uint64 // segments with a lower id are leftovers
-	Newest uint64 // the newest segment when this was written
+	Log    segment.LogID
+	First  segment.LSN // the first LSN or, if the log is empty, the next one
+	Oldest uint64      // segments with a lower id are leftovers
+	Newest uint64      // the newest segment when this was written
 
 	// The salt of segment Newest, for a reader that cannot read its header. 0: not known.
 	NewestSalt uint64
@@ -25,7 +31,7 @@ type Front struct {
 	// A recovery has made segment Newest durable up to this offset. 0: none has.
 	Proved int64
 
-	// Ready is the salt of an unused segment that Close has left for [Adopt]. 0: it has left none.
+	// Ready is the salt of an unused segment that Close has left for [segment.Adopt]. 0: it has left none.
 	Ready uint64
 
 	// The file of segment Trimmed has at least Length bytes. 0: no segment is trimmed.
@@ -39,12 +45,12 @@ type Front struct {
 	// Ended says that the log is a checkpoint that no writer has opened. It ends at End, whatever
 	// follows in the files. If End.ID is 0, it has no segment.
 	Ended bool
-	End   Pin
+	End   segment.Pin
 
 	// Codecs has the bits of all codecs that frames of the log may have. Key is the newest key that the
 	// log had used when this was written; 0: not known.
-	Codecs Codec
-	Key    KeyID
+	Codecs segment.Codec
+	Key    segment.KeyID
 
 	generation uint64
 	off        int64 // of the slot that is newer
@@ -69,7 +75,7 @@ func (f Front) Settled() bool { return f.settled }
 
 // FullSize returns how many bytes the file of the segment with the header h has at least, unless it
 // was trimmed.
-func (f Front) FullSize(h Header) int64 {
+func (f Front) FullSize(h segment.Header) int64 {
 	if h.ID == f.Newest {
 		return max(h.Size, f.NewestSize)
 	}
@@ -86,10 +92,14 @@ func (f Front) content() Front {
 	return f
 }
 
-// FrontSize is the size in bytes of the file FRONT.
-const FrontSize = 2 * slotSize
+// Size is the size in bytes of the file FRONT.
+const Size = 2 * slotSize
 
-const slotSize = 4096
+const (
+	slotSize        = 4096
+	version         = 1
+	maxSegmentBytes = int64(1) << 35 // the limit of each length in a slot
+)
 
 var frontMagic = [8]byte{'T', 'I', 'D', 'E', 'F', 'R', 'N', 'T'}
 
@@ -104,6 +114,7 @@ const (
 	frtNewest     = 64
 	frtTrimmed    = 72
 	frtLength     = 80
+	frtKey        = 128
 	frtNewestSize = 136
 	frtProved     = 144
 	frtReady      = 152
@@ -142,12 +153,12 @@ func (f Front) encode(off int64) []byte {
 	return b
 }
 
-// DecodeFront reads FRONT from its bytes. whole is false if one slot does not verify. If neither
-// does, the error is a [VersionError] or a [CorruptError].
-func DecodeFront(buf []byte, path string) (f Front, whole bool, err error) {
-	var newer *VersionError
+// Decode reads FRONT from its bytes. whole is false if one slot does not verify. If neither
+// does, the error is a [segment.VersionError] or a [segment.CorruptError].
+func Decode(buf []byte, path string) (f Front, whole bool, err error) {
+	var newer *segment.VersionError
 	valid := 0
-	for off := int64(0); off+slotSize <= int64(len(buf)) && off < FrontSize; off += slotSize {
+	for off := int64(0); off+slotSize <= int64(len(buf)) && off < Size; off += slotSize {
 		b := buf[off : off+slotSize]
 		switch what := checkSlot(b, off); what {
 		case "":
@@ -161,7 +172,7 @@ func DecodeFront(buf []byte, path string) (f Front, whole bool, err error) {
 			f.settled = settled
 		case damaged:
 		default:
-			newer = &VersionError{Path: path, Offset: off, What: what}
+			newer = &segment.VersionError{Path: path, Offset: off, What: what}
 		}
 	}
 	switch {
@@ -170,8 +181,11 @@ func DecodeFront(buf []byte, path string) (f Front, whole bool, err error) {
 	case newer != nil:
 		return f, false, newer
 	}
-	return f, false, &CorruptError{Path: path, Reason: "neither slot verifies"}
+	return f, false, &segment.CorruptError{Path: path, Reason: "neither slot verifies"}
 }
+
+// checkSlot returns damaged for bytes that do not verify.
+const damaged = "damaged"
 
 // checkSlot returns "" if the slot is valid, damaged, or the part that this version does not know.
 func checkSlot(b []byte, off int64) string {
@@ -197,8 +211,8 @@ func checkSlot(b []byte, off int64) string {
 
 func decodeSlot(b []byte) Front {
 	f := Front{
-		Log:        LogID(b[frtLog:frtGeneration]),
-		First:      LSN(binary.LittleEndian.Uint64(b[frtFirst:])),
+		Log:        segment.LogID(b[frtLog:frtGeneration]),
+		First:      segment.LSN(binary.LittleEndian.Uint64(b[frtFirst:])),
 		Oldest:     binary.LittleEndian.Uint64(b[frtOldest:]),
 		Newest:     binary.LittleEndian.Uint64(b[frtNewest:]),
 		NewestSize: int64(binary.LittleEndian.Uint64(b[frtNewestSize:])),
@@ -215,25 +229,50 @@ func decodeSlot(b []byte) Front {
 	return f
 }
 
-// ReadFront reads FRONT through r, and fails as [DecodeFront] does. A slot that cannot be read counts as
-// one that does not verify. If the other one does not verify either, the error is an [UnreadableError]. Any other
+// Read reads FRONT through r, and fails as [Decode] does. A slot that cannot be read counts as
+// one that does not verify. If the other one does not verify either, the error is a [segment.UnreadableError]. Any other
 // error is that of r.
-func ReadFront(r io.ReaderAt, path string) (f Front, whole bool, err error) {
-	buf, hole, err := readCopies(r, path, FrontSize)
+func Read(r io.ReaderAt, path string) (f Front, whole bool, err error) {
+	buf, hole, err := readAround(r, path)
 	if err != nil {
 		return Front{}, false, err
 	}
-	f, whole, err = DecodeFront(buf, path)
-	if hole != nil && errors.Is(err, ErrCorrupt) {
+	f, whole, err = Decode(buf, path)
+	if hole != nil && errors.Is(err, segment.ErrCorrupt) {
 		return Front{}, false, hole
 	}
 	f.unreadable = hole != nil
 	return f, whole, err
 }
 
-// VerifyFront reads both slots of FRONT. If one is damaged, it returns a [CorruptError],
-// although [ReadFront] needs only one slot. A concurrent [Front.Update] may look like damage.
-// Any other error is an [UnreadableError], or that of r.
-func VerifyFront(r io.ReaderAt, path string) error {
-	return verifyCopies(r, path, FrontSize, slotSize, checkSlot, "a slot of FRONT")
+// Verify reads both slots of FRONT. If one is damaged, it returns a [segment.CorruptError],
+// although [Read] needs only one slot. A concurrent [Front.Update] may look like damage.
+// Any other error is a [segment.UnreadableError], or that of r.
+func Verify(r io.ReaderAt, path string) error {
+	buf, hole, err := readAround(r, path)
+	if err != nil || hole != nil {
+		return cmp.Or(err, hole)
+	}
+	for off := int64(0); off < Size; off += slotSize {
+		if off+slotSize > int64(len(buf)) || !IsValidSlot(buf[off:off+slotSize], off) {
+			return &segment.CorruptError{Path: path, Offset: off, Reason: "a slot of FRONT does not verify"}
+		}
+	}
+	return nil
+}
+
+// IsValidSlot reports whether b, which has the size of a slot, is valid at off.
+func IsValidSlot(b []byte, off int64) bool { return checkSlot(b, off) == "" }
+
+// readAround returns the bytes of FRONT, with zeros for those that the disk cannot read. hole is the error for those.
+func readAround(r io.ReaderAt, path string) (buf []byte, hole, err error) {
+	buf = make([]byte, Size)
+	n, holes, err := vfs.ReadAround(r, buf, 0)
+	if len(holes) > 0 {
+		hole = &segment.UnreadableError{Path: path, Offset: holes[0].Off, Err: holes[0].Err}
+	}
+	if err == io.EOF {
+		err = nil
+	}
+	return buf[:n], hole, err
 }
