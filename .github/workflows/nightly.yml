@@ -41,5 +41,5 @@ jobs:
         uses: actions/upload-artifact@v7
         with:
           name: nightly-${{ github.sha }}
-          path: .git/nightly/${{ github.sha }}
+          path: .git/nightly/record-*
           include-hidden-files: true
