@@ -3,7 +3,9 @@ package compat
 import (
 	"crypto/tls"
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -52,8 +54,16 @@ func (o offer) addMetrics(t *testing.T, source, scrape string) {
 
 // descriptors returns the services, messages and enums that are linked into a server.
 func descriptors(t *testing.T, service tree) offer {
+	// The members' protocol is an internal package. So the probe must be a file of the module.
+	overlay, err := json.Marshal(map[string]map[string]string{
+		"Replace": {service.path("cmd/tidemark/probe.go"): work.path("internal/compat/testdata/proto/main.go")},
+	})
+	require.NoError(t, err)
+	file := filepath.Join(t.TempDir(), "overlay.json")
+	write(t, file, string(overlay))
+
 	o := offer{}
-	for line := range strings.Lines(service.probe(t, "proto")) {
+	for line := range strings.Lines(service.compile(t, "run", "-overlay", file, "./cmd/tidemark")) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
 		o[name] = value
 	}

@@ -1,50 +1,50 @@
-// Proto prints the project's descriptors that are linked into a server. Each line has a full name,
+// Linked into the server's command, this file prints the project's descriptors in place of a start. Each line has a full name,
 // and then what a peer relies on.
 package main
 
 import (
 	"fmt"
+	"os"
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
-
-	_ "github.com/tidemark/tidemark/service/server"
 )
 
-func main() {
+func init() {
 	for file := range protoregistry.GlobalFiles.RangeFiles {
 		if !strings.HasPrefix(file.Options().(*descriptorpb.FileOptions).GetGoPackage(), "github.com/tidemark/tidemark/") {
 			continue
 		}
-		printTypes(file.Messages(), file.Enums())
+		probeTypes(file.Messages(), file.Enums())
 		for i := range file.Services().Len() {
 			service := file.Services().Get(i)
 			fmt.Println(service.FullName(), "service")
 			for j := range service.Methods().Len() {
 				m := service.Methods().Get(j)
-				fmt.Printf("%s (%s) returns (%s)\n", m.FullName(), side(m.Input(), m.IsStreamingClient()), side(m.Output(), m.IsStreamingServer()))
+				fmt.Printf("%s (%s) returns (%s)\n", m.FullName(), probeSide(m.Input(), m.IsStreamingClient()), probeSide(m.Output(), m.IsStreamingServer()))
 			}
 		}
 	}
+	os.Exit(0)
 }
 
-func side(message protoreflect.MessageDescriptor, stream bool) string {
+func probeSide(message protoreflect.MessageDescriptor, stream bool) string {
 	if stream {
 		return "stream " + string(message.FullName())
 	}
 	return string(message.FullName())
 }
 
-func printTypes(messages protoreflect.MessageDescriptors, enums protoreflect.EnumDescriptors) {
+func probeTypes(messages protoreflect.MessageDescriptors, enums protoreflect.EnumDescriptors) {
 	for i := range messages.Len() {
 		message := messages.Get(i)
 		fmt.Println(message.FullName(), "message")
 		for j := range message.Fields().Len() {
-			printField(message.Fields().Get(j))
+			probeField(message.Fields().Get(j))
 		}
-		printTypes(message.Messages(), message.Enums())
+		probeTypes(message.Messages(), message.Enums())
 	}
 	for i := range enums.Len() {
 		enum := enums.Get(i)
@@ -55,7 +55,7 @@ func printTypes(messages protoreflect.MessageDescriptors, enums protoreflect.Enu
 	}
 }
 
-func printField(f protoreflect.FieldDescriptor) {
+func probeField(f protoreflect.FieldDescriptor) {
 	kind := f.Kind().String()
 	if f.Message() != nil {
 		kind = string(f.Message().FullName())
