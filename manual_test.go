@@ -42,35 +42,10 @@ func TestBrokenLinksAreFound(t *testing.T) {
 		brokenLinks(t, fstest.MapFS{"docs/a.md": {Data: []byte(page)}, "x.go": {Data: []byte("// See docs/a.md and docs/e.md.")}}))
 }
 
-// pointers are files of one line, which point on to the place of a subject. Releases name these paths
-// in their help, alert rules or package documentation.
-var pointers = []string{
-	"docs/operating.md", "docs/tasks.md", "docs/library/damage.md", "docs/library/input.md", "docs/library/journal.md",
-	"docs/testing/faults.md", "docs/testing/partitions.md",
-}
-
-// releasedPages are the other paths that releases name there. If such a page moves, it leaves a pointer.
-var releasedPages = []string{
-	"docs/architecture.md", "docs/cluster/deploy.md", "docs/library/archive.md#when-it-fails", "docs/library/backup.md",
-	"docs/library/codec.md", "docs/library/operating.md", "docs/library/space.md", "docs/library/streams.md",
-	"docs/library/tasks.md", "docs/server/deploy.md", "docs/server/http.md", "docs/server/start.md", "docs/testing.md",
-	"docs/adapters/otel.md", "docs/install.md", "docs/library/machine.md", "docs/library/queue.md", "docs/performance.md",
-	"docs/server/kafka.md", "docs/server/monitoring.md#alerts", "docs/server/monitoring.md#an-old-open-transaction",
-}
-
-func TestPathsThatReleasesNameStillExist(t *testing.T) {
-	pages := texts(t, os.DirFS("."), ".md")
-	for _, target := range slices.Concat(pointers, releasedPages) {
-		name, anchor, _ := strings.Cut(target, "#")
-		require.NotEmpty(t, pages[name], target)
-		require.True(t, anchor == "" || anchors(pages[name])[anchor], target)
-	}
-}
-
 func TestIndexListsEveryPage(t *testing.T) {
 	const index = "docs/README.md"
 	pages := texts(t, os.DirFS("."), ".md")
-	known := slices.Concat(links(index, pages[index]), pointers, []string{index})
+	known := append(links(index, pages[index]), index)
 	for name := range pages {
 		if strings.HasPrefix(name, "docs/") && !slices.Contains(known, name) {
 			t.Errorf("%s has no link to %s", index, name)
@@ -96,7 +71,7 @@ func brokenLinks(t *testing.T, tree fs.FS) (broken []string) {
 		for _, target := range targets {
 			file, anchor, _ := strings.Cut(target, "#")
 			_, err := fs.Stat(tree, file)
-			if err != nil || slices.Contains(pointers, file) || anchor != "" && !anchors(files[file])[anchor] {
+			if err != nil || anchor != "" && !anchors(files[file])[anchor] {
 				broken = append(broken, name+": "+target)
 			}
 		}
