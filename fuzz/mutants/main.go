@@ -21,8 +21,8 @@
 //   - copies: backups, checkpoints, archives, exports and restores
 //   - access: locks, keys, authentication and rights
 //
-// The guards of internal/compat and the checks of the simulation have some too. Other rules about speed,
-// memory, disk space, messages and the parsing of input get only a test.
+// One mutant is enough for a rule and its variants. Rules about speed, memory, disk space, messages and
+// the parsing of input get only a test.
 //
 // # A mutant
 //
@@ -40,8 +40,8 @@
 // not build, or if another test fails, the patch is wrong.
 //
 // A patch applies if the old lines of each hunk are in the file exactly once. Line numbers in the
-// diff do not matter. The tests of this package verify that every patch applies, and that it names
-// a test that exists.
+// diff do not matter. In the night, the tests of this package verify that every patch applies, and that it names
+// a test that exists. So does TEST_NIGHT=true go test ./fuzz/mutants.
 //
 // # A run
 //

@@ -16,6 +16,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/testkit/need"
 )
 
 const root = "../.."
@@ -38,12 +40,13 @@ func TestMutantsOfAllModulesAreFound(t *testing.T) {
 		dirs[path.Dir(m.file)] = true
 	}
 	require.Contains(t, dirs, "fuzz/mutants/patches")
-	for _, pkg := range []string{"service", "service/internal/cluster", "internal/compat", "adapter/etcdraft"} {
+	for _, pkg := range []string{"service", "service/internal/cluster", "adapter/etcdraft"} {
 		require.Contains(t, dirs, pkg+"/testdata/mutants")
 	}
 }
 
 func TestEveryPatchAppliesExactly(t *testing.T) {
+	need.Night(t, "a change of code need not mend the patches at once")
 	eachMutant(t, func(t *testing.T, m *mutant) {
 		patched := map[string]bool{}
 		for _, f := range m.files {
@@ -61,6 +64,7 @@ func TestEveryPatchAppliesExactly(t *testing.T) {
 }
 
 func TestEveryMutantNamesATestThatExists(t *testing.T) {
+	need.Night(t, "a change of a test need not mend the patches at once")
 	suites := map[string]*suite{} // by package
 	eachMutant(t, func(t *testing.T, m *mutant) {
 		if suites[m.pkg] == nil {

@@ -97,7 +97,7 @@ func (s *session) limitOf(pkg string) time.Duration {
 	switch {
 	case s.limit > 0:
 		return s.limit
-	case strings.HasPrefix(pkg, "./service/"), pkg == "./internal/compat":
+	case strings.HasPrefix(pkg, "./service/"):
 		return 10 * time.Minute
 	case strings.HasPrefix(pkg, "./adapter/"), pkg == "./fuzz", pkg == "./cmd/walctl":
 		return 5 * time.Minute

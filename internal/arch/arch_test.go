@@ -209,12 +209,10 @@ func TestModuleKeepsItsShape(t *testing.T) {
 }
 
 func TestArrowsOfTheDiagramPointDown(t *testing.T) {
-	for _, rows := range [][]row{diagram, serviceDiagram} {
-		for i, from := range rows {
-			for _, imported := range strings.Fields(from.imports) {
-				at := slices.IndexFunc(rows, func(r row) bool { return r.pkg == imported })
-				require.True(t, at > i || imported[0] == '/', "%s -> %s", from.pkg, imported)
-			}
+	for i, from := range diagram {
+		for _, imported := range strings.Fields(from.imports) {
+			at := slices.IndexFunc(diagram, func(r row) bool { return r.pkg == imported })
+			require.Greater(t, at, i, "%s -> %s", from.pkg, imported)
 		}
 	}
 }

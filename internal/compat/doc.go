@@ -17,8 +17,4 @@
 // The tests need the history of git. They unpack each release once, into tidemark-compat in the
 // user's cache directory. Its programs stay there too, and the fixed path lets the go command reuse
 // its other builds.
-//
-// The mutants in testdata show that the guards can fail. Run them from the root:
-//
-//	go run ./fuzz/mutants -patches internal/compat/testdata/mutants
 package compat

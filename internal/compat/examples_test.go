@@ -7,7 +7,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -90,7 +89,7 @@ func withHelpers(t *testing.T, release tree, names []string) []string {
 // release in place of its own examples and tests. All other packages stay, so the build cache has them.
 func overlayExamples(t *testing.T, release tree) string {
 	files := tree{dir: t.TempDir()}
-	replace := inheritedOverlay(t)
+	replace := map[string]string{}
 	for _, name := range work.files(t, programFile+`|_test\.go$`) {
 		replace[work.path(name)] = ""
 	}
@@ -106,15 +105,6 @@ func overlayExamples(t *testing.T, release tree) string {
 	require.NoError(t, err)
 	write(t, files.path("overlay.json"), string(text))
 	return files.path("overlay.json")
-}
-
-// inheritedOverlay returns the files that fuzz/mutants replaces. A flag on the command line would hide its flag in GOFLAGS.
-func inheritedOverlay(t *testing.T) map[string]string {
-	overlay := struct{ Replace map[string]string }{map[string]string{}}
-	if m := regexp.MustCompile(`"-overlay=([^"]+)"`).FindStringSubmatch(os.Getenv("GOFLAGS")); m != nil {
-		require.NoError(t, json.Unmarshal([]byte(read(t, m[1])), &overlay))
-	}
-	return overlay.Replace
 }
 
 // failures returns the packages that do not compile, and the tests that fail. An example that fails often ends its

@@ -53,7 +53,7 @@
 //     in the journal cancels the earlier ones of that segment.
 //   - A segment has no record in the journal once it is truncated, renamed, removed or closed.
 //
-// "go run ./fuzz/mutants journal" checks that a test fails without each of them.
+// "go run ./fuzz/mutants journal" checks that a test fails if one of the main rules is broken.
 //
 // # Files
 //

@@ -83,7 +83,6 @@ var sentences = []*sentence{
 	says(`Run tidemark restore with a backup,`, restoreBackup),
 	says(`or replace the whole data directory by a copy. Either loses all later records, and new ones reuse their offsets.`, restoreCopy),
 	says(`Never put back only a part of the directory, such as the journal, the meta log or a partition`, nil),
-	says(`Stop the server, and restore the directory from a copy.`, restorePart), // only a mutant says so
 
 	// A loss that the operator accepts.
 	says(`Or go on without the journal. Only the logs that this report names as not closed may lose records. `+

@@ -94,15 +94,6 @@ func (c *course) wentBackTo(at time.Time) {
 	clear(c.settled)
 }
 
-// restorePart restores the directory that the problem names, or that has the file which it names.
-func restorePart(c *course, n notice, _ []string) bool {
-	name := n.path()
-	if file, isKnown := c.site.files[name]; isKnown && !file.isDir {
-		name = path.Dir(name)
-	}
-	return name != "" && c.putBack(name) != none
-}
-
 func writeIdentity(c *course, _ notice, words []string) bool {
 	c.stop()
 	c.obeyLine(words[1])
