@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"path/filepath"
 
-	"github.com/tidemark/tidemark/examples/kv/internal/migrate"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
 	"github.com/tidemark/tidemark/wal/files"
@@ -53,8 +52,18 @@ func restoreStore(ctx context.Context, on files.FS, from archive.Store, dir stri
 		return p, err
 	}
 	defer func() { _ = lock.Close() }() // it has no data
-	log := filepath.Join(dir, migrate.LogName)
-	p, err = migrate.Restore(ctx, on, from, log+files.TempSuffix, o)
+	log := filepath.Join(dir, logName)
+	if err := on.RemoveAll(log + files.TempSuffix); err != nil { // of an interrupted restore
+		return p, err
+	}
+	o.Verify = func(restored string) error {
+		s, err := openLog(restored, wal.Options{FS: o.FS, ReadOnly: true})
+		if err != nil {
+			return err
+		}
+		return s.Close()
+	}
+	p, err = archive.Restore(ctx, from, log+files.TempSuffix, &o)
 	if err != nil {
 		return p, err
 	}
@@ -91,7 +100,7 @@ func beginRestore(on files.FS, dir string) (io.Closer, error) {
 // mayRestore returns an error unless dir is empty, or has an interrupted restore.
 func mayRestore(on files.FS, dir string) error {
 	list, err := on.ReadDir(dir)
-	if err == nil && len(list) > 0 && (has(list, migrate.LogName) || !has(list, restoringName)) {
+	if err == nil && len(list) > 0 && (has(list, logName) || !has(list, restoringName)) {
 		err = fmt.Errorf("restore to %s: it has %s, want an empty or new directory", dir, list[0].Name())
 	}
 	return err

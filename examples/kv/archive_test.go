@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/examples/kv/internal/engine"
-	"github.com/tidemark/tidemark/examples/kv/internal/migrate"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
 	"github.com/tidemark/tidemark/wal/files"
@@ -173,11 +172,11 @@ func TestInterruptedRestoreIsNoStoreAndRunsAgain(t *testing.T) {
 		_, err := restoreStore(t.Context(), d, from, "store", archive.RestoreOptions{FS: d.FS()})
 		done, d = err == nil, d.Kill()
 		want := whole
-		if list, _ := d.ReadDir("store"); !has(list, migrate.LogName) {
+		if list, _ := d.ReadDir("store"); !has(list, logName) {
 			require.False(t, done)
 			_, err = openStore(d, "store", wal.Options{FS: d.FS(), MustExist: len(list) == 0})
 			require.ErrorIs(t, err, errNoStore, "after %d calls", calls)
-			// LSN 1 has no snapshot, so a snapshot that is left over would show.
+			// LSN 1 is another point, so leftovers of the first restore would show.
 			_, err = restoreStore(t.Context(), d, from, "store", archive.RestoreOptions{FS: d.FS(), LSN: 1})
 			require.NoError(t, err, "after %d calls", calls)
 			want = first

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/examples/kv/internal/engine"
-	"github.com/tidemark/tidemark/examples/kv/internal/progress"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -43,32 +42,29 @@ const batchSize = 1 << 20
 // load puts each line of the files, in order.
 func (c *command) load(ctx context.Context, s engine.Store) error {
 	start, lines := time.Now(), 0
-	show := progress.New(c.stderr)
 	for _, name := range c.args {
 		f, err := os.Open(name)
 		if err != nil {
 			return err
 		}
-		n, err := loadLines(ctx, s, name, f, func(n int) { show.Set("%d lines", lines+n) })
+		n, err := loadLines(ctx, s, name, f)
 		_ = f.Close() // nothing was written
 		if err != nil {
 			return err
 		}
 		lines += n
 	}
-	show.Done()
-	_, err := fmt.Fprintf(c.out, "%d lines of %d files in %.1f s\n", lines, len(c.args), time.Since(start).Seconds())
+	_, err := fmt.Fprintf(c.stdout, "%d lines of %d files in %.1f s\n", lines, len(c.args), time.Since(start).Seconds())
 	return err
 }
 
-func loadLines(ctx context.Context, s engine.Store, name string, r io.Reader, each func(n int)) (int, error) {
+func loadLines(ctx context.Context, s engine.Store, name string, r io.Reader) (int, error) {
 	var batch [][]byte
 	loaded, size := 0, 0
 	commit := func() error {
 		results, err := s.DoBatch(ctx, batch...)
 		loaded += len(results)
 		batch, size = nil, 0
-		each(loaded)
 		return err
 	}
 	scanner := bufio.NewScanner(r)

@@ -4,10 +4,7 @@
 // The commands load, get, scan, put, delete and snapshot use a store from the shell. With -archive, package wal/archive
 // copies the log to another directory, and the command restore makes the store again from there (archive.go).
 //
-// Your own engine needs neither of these:
-//
-//   - internal/killtest is the command crash. It kills a process that writes, and checks that no acknowledged put is lost.
-//   - internal/migrate converts the directories of an older kv, at the first command that writes.
+// The command crash kills a process that writes, and checks that no acknowledged put is lost (internal/killtest).
 package main
 
 import (
@@ -44,9 +41,8 @@ usage: kv [-dir DIR] [-archive DIR] COMMAND
   restore [-lsn N] [-time T]
                     make the store again from the archive: as it was last, at
                     LSN N, or at a time such as 2026-01-31T12:00:00Z
-  crash [-rounds N] [-writers N] [-all] [FILE|DIR]...
-                    kill a process while it loads input, and check that no
-                    acknowledged put is lost; see kv crash -help
+  crash [-rounds N] kill a process N times while it writes to a new store, and
+                    check that no acknowledged put is lost; the default is 5
 
 -dir is the directory of the store. The default is kv.data, or a temporary
 directory for crash. get and scan change nothing, and work while another process
@@ -84,10 +80,8 @@ func run(args []string, stdout, stderr io.Writer) int {
 		flags.Usage()
 		return 2
 	}
-	out := bufio.NewWriter(stdout)
-	c := &command{dir: dir, archive: archiveDir, name: flags.Arg(0), args: flags.Args()[1:], out: out, stderr: stderr}
+	c := &command{dir: dir, archive: archiveDir, name: flags.Arg(0), args: flags.Args()[1:], stdout: stdout, stderr: stderr}
 	err := c.run(context.Background())
-	err = cmp.Or(err, out.Flush())
 	switch {
 	case errors.Is(err, flag.ErrHelp):
 		return 0
@@ -117,7 +111,7 @@ type command struct {
 	archive string // "": not given
 	name    string
 	args    []string
-	out     *bufio.Writer
+	stdout  io.Writer
 	stderr  io.Writer
 }
 
@@ -140,12 +134,9 @@ func (c *command) run(ctx context.Context) error {
 	case "restore":
 		return c.restore(ctx)
 	case "crash":
-		if c.archive != "" {
-			return c.misused("crash does not take -archive")
-		}
 		return c.crash()
 	case killtest.ChildCommand:
-		return killtest.Child(c.dir, c.args, c.stderr)
+		return killtest.Child(c.args, c.stdout)
 	}
 	h, ok := handlers[c.name]
 	if !ok {
@@ -174,6 +165,22 @@ func (c *command) run(ctx context.Context) error {
 	return cmp.Or(err, s.Close())
 }
 
+// parse reads the flags of a command that takes no other arguments.
+func (c *command) parse(flags *flag.FlagSet) error {
+	flags.SetOutput(c.stderr)
+	flags.Usage = func() { fmt.Fprint(c.stderr, usage) }
+	err := flags.Parse(c.args)
+	switch {
+	case errors.Is(err, flag.ErrHelp):
+		return err
+	case err != nil:
+		return errUsage
+	case flags.NArg() > 0:
+		return c.misused("%s does not take %d arguments", c.name, flags.NArg())
+	}
+	return nil
+}
+
 // misused prints the error and the usage.
 func (c *command) misused(format string, args ...any) error {
 	fmt.Fprintf(c.stderr, "kv: "+format+"\n\n%s", append(args, usage)...)
@@ -188,7 +195,7 @@ func (c *command) put(ctx context.Context, s engine.Store) error {
 func (c *command) get(_ context.Context, s engine.Store) error {
 	e, err := c.find(s)
 	if err == nil {
-		_, err = fmt.Fprintln(c.out, e.Value)
+		_, err = fmt.Fprintln(c.stdout, e.Value)
 	}
 	return err
 }
@@ -225,12 +232,11 @@ func (c *command) scan(_ context.Context, s engine.Store) (err error) {
 	if err != nil {
 		return err
 	}
+	out := bufio.NewWriter(c.stdout)
 	for _, e := range entries[:min(n, len(entries))] {
-		if _, err := fmt.Fprintf(c.out, "%s\t%s\n", e.Key, e.Value); err != nil {
-			return err
-		}
+		fmt.Fprintf(out, "%s\t%s\n", e.Key, e.Value)
 	}
-	return nil
+	return out.Flush()
 }
 
 func (c *command) snapshot(ctx context.Context, s engine.Store) error {
@@ -239,29 +245,14 @@ func (c *command) snapshot(ctx context.Context, s engine.Store) error {
 	}
 	saved, err := s.Summary()
 	if err == nil {
-		_, err = fmt.Fprintf(c.out, "%d keys as of LSN %d\n", saved.Keys, saved.Last)
+		_, err = fmt.Fprintf(c.stdout, "%d keys as of LSN %d\n", saved.Keys, saved.Last)
 	}
 	return err
-}
-
-func (c *command) crash() error {
-	test := killtest.Config{Dir: c.dir, Out: c.out, Stderr: c.stderr}
-	switch err := test.Parse(c.args); {
-	case errors.Is(err, flag.ErrHelp):
-		return err
-	case err != nil:
-		return errUsage
-	case test.Rounds < 0 || test.Writers < 1:
-		return c.misused("crash: -rounds is %d and -writers is %d, want at least 0 and 1", test.Rounds, test.Writers)
-	}
-	return killtest.Run(test)
 }
 
 func (c *command) restore(ctx context.Context) error {
 	var o archive.RestoreOptions
 	flags := flag.NewFlagSet("kv restore", flag.ContinueOnError)
-	flags.SetOutput(c.stderr)
-	flags.Usage = func() { fmt.Fprint(c.stderr, usage) }
 	flags.Func("time", "", func(text string) error { return o.Time.UnmarshalText([]byte(text)) })
 	flags.Func("lsn", "", func(text string) error {
 		lsn, err := strconv.ParseUint(text, 10, 64)
@@ -271,19 +262,15 @@ func (c *command) restore(ctx context.Context) error {
 		}
 		return nil
 	})
-	switch err := flags.Parse(c.args); {
-	case errors.Is(err, flag.ErrHelp):
+	if err := c.parse(flags); err != nil {
 		return err
-	case err != nil:
-		return errUsage
-	case flags.NArg() > 0:
-		return c.misused("restore does not take %d arguments", flags.NArg())
-	case c.archive == "":
+	}
+	if c.archive == "" {
 		return c.misused("restore needs -archive before the command")
 	}
 	p, err := restoreStore(ctx, files.OS(), archive.Dir(c.archive), cmp.Or(c.dir, defaultDir), o)
 	if err == nil {
-		_, err = fmt.Fprintf(c.out, "restored up to LSN %d, archived at %s\n", p.Last, p.Time.Format(time.RFC3339Nano))
+		_, err = fmt.Fprintf(c.stdout, "restored up to LSN %d, archived at %s\n", p.Last, p.Time.Format(time.RFC3339Nano))
 	}
 	return err
 }

@@ -21,7 +21,13 @@ import (
 // binary.
 const asCommand = "KV_TEST_AS_COMMAND"
 
+// childFails makes that command end at once.
+const childFails = "KV_TEST_CHILD_FAILS"
+
 func TestMain(m *testing.M) {
+	if os.Getenv(childFails) != "" {
+		os.Exit(3)
+	}
 	if os.Getenv(asCommand) != "" {
 		os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 	}
@@ -71,7 +77,7 @@ func TestCommandsPrint(t *testing.T) {
 	code, out, errs := kv(dir, "load", file)
 	require.Zero(t, code, errs)
 	require.Contains(t, out, "3 lines of 1 files in ")
-	require.Empty(t, errs, "progress is for terminals")
+	require.Empty(t, errs)
 
 	requirePrints(t, "three\n", dir, "get", file+":0000003")
 	requirePrints(t, "\n", dir, "get", file+":0000002")
@@ -87,7 +93,7 @@ func TestCommandsPrint(t *testing.T) {
 func TestHelpSaysWhatItShows(t *testing.T) {
 	code, _, errs := kv("", "crash", "-help")
 	require.Zero(t, code)
-	require.Contains(t, errs, "a power loss does")
+	require.Contains(t, errs, "no acknowledged put is lost")
 	code, _, errs = kv("", "-help")
 	require.Zero(t, code)
 	require.Equal(t, usage, errs)
@@ -122,10 +128,8 @@ func TestBadInputIsToldClearly(t *testing.T) {
 		{[]string{file, "get", "k"}, 1, file},
 		{[]string{file, "load", file}, 1, file},
 		{[]string{filepath.Join(file, "below"), "load", file}, 1, "below"},
-		{[]string{other, "crash", file}, 1, "too few"},
-		{[]string{other, "crash", "-rounds", "0", "-writers", "1", writeLines(t, "l", "1", "2", "3", "4")},
-			1, "is not empty: it has f"},
-		{[]string{store, "crash", absent}, 1, "absent"},
+		{[]string{other, "crash"}, 1, "is not empty: it has f"},
+		{[]string{absent, "crash", file}, 2, "crash does not take 1 arguments"},
 		{[]string{store, "crash", "-rounds", "-1"}, 2, "-rounds is -1"},
 		{[]string{store, "crash", "-round", "1"}, 2, "-round"},
 		{[]string{store, "scan", "k", "many"}, 2, `N is "many"`},
@@ -167,12 +171,19 @@ func TestGetSeesEachAcknowledgedPutBesideSnapshots(t *testing.T) {
 	}
 }
 
+// pause is a place in a pipe at which its reader would wait.
+type pause func()
+
+func (p pause) Read([]byte) (int, error) {
+	p()
+	return 0, io.EOF
+}
+
 func TestLoadDoesNotHoldLinesBackWhileItWaitsForAPipe(t *testing.T) {
 	dir := t.TempDir()
-	var durable []int
-	pipe := io.MultiReader(strings.NewReader("a\r\nb\nc"), strings.NewReader("c\nd"))
-	_, err := loadLines(t.Context(), open(t, dir), "f", pipe, func(n int) { durable = append(durable, n) })
+	check := pause(func() { requirePrints(t, "f:0000001\ta\nf:0000002\tb\n", dir, "scan") })
+	pipe := io.MultiReader(strings.NewReader("a\r\nb\nc"), check, strings.NewReader("c\nd"))
+	_, err := loadLines(t.Context(), open(t, dir), "f", pipe)
 	require.NoError(t, err)
-	require.Equal(t, []int{2, 3, 4}, durable)
 	requirePrints(t, "f:0000001\ta\nf:0000002\tb\nf:0000003\tcc\nf:0000004\td\n", dir, "scan")
 }
