@@ -1,4 +1,4 @@
-package kill
+package main
 
 import (
 	"bufio"
@@ -8,8 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"os/exec"
-	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -23,8 +21,8 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// workEnv is what makes the test binary a process that works: a job, as JSON.
-const workEnv = "TIDEMARK_KILL_WORK"
+// workRole makes the test binary a process that does a job.
+const workRole role = "TIDEMARK_KILL_WORK"
 
 // job is what a process is told to do.
 type job struct {
@@ -35,7 +33,10 @@ type job struct {
 
 func TestMain(m *testing.M) {
 	slog.SetLogLoggerLevel(slog.LevelError + 1) // the tests cause trouble on purpose
-	if text := os.Getenv(workEnv); text != "" {
+	if code, isChild := runIfChild(); isChild {
+		os.Exit(code)
+	}
+	if text := os.Getenv(string(workRole)); text != "" {
 		os.Exit(work(text))
 	}
 	os.Exit(m.Run())
@@ -80,10 +81,8 @@ func work(text string) int {
 // process is a process at work, and the model of what it reports. Its report is read by
 // a goroutine.
 type process struct {
-	cmd    *exec.Cmd
-	stdin  io.WriteCloser
-	stderr strings.Builder
-	ended  chan struct{} // closed when the report has ended
+	*child
+	ended chan struct{} // closed when the report has ended
 
 	mu      sync.Mutex
 	news    sync.Cond // on mu: a line was read
@@ -111,21 +110,11 @@ func (c *counted) Read(b []byte) (int, error) {
 // start starts a process that does j.
 func start(t *testing.T, m *judge.Model, j job) *process {
 	t.Helper()
-	text, err := json.Marshal(j)
+	c, err := startChild(workRole, j)
 	require.NoError(t, err)
-	self, err := os.Executable()
-	require.NoError(t, err)
-	p := &process{cmd: exec.Command(self), model: m, counts: map[string]int{}, ended: make(chan struct{})}
+	t.Cleanup(c.kill)
+	p := &process{child: c, model: m, counts: map[string]int{}, out: &counted{File: c.stdout}, ended: make(chan struct{})}
 	p.news.L = &p.mu
-	p.cmd.Env = append(os.Environ(), workEnv+"="+string(text))
-	p.cmd.Stderr = &p.stderr
-	p.stdin, err = p.cmd.StdinPipe()
-	require.NoError(t, err)
-	out, err := p.cmd.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, p.cmd.Start())
-	t.Cleanup(func() { _ = p.cmd.Process.Kill() })
-	p.out = &counted{File: out.(*os.File)}
 	go p.read()
 	return p
 }
@@ -177,37 +166,24 @@ func (p *process) until(what string, n int) bool {
 	return p.counts[what] >= n
 }
 
-// hang is a time that only a process that hangs takes.
-const hang = time.Minute
-
 // end waits until the process has ended by itself, or was killed. The error is of its
 // report, or what the process itself complains about.
 func (p *process) end() error {
-	timer := time.AfterFunc(hang, func() { _ = p.cmd.Process.Kill() })
+	timer := time.AfterFunc(hang, p.child.kill)
 	<-p.ended
-	err := p.cmd.Wait()
+	complaint := p.wait()
 	if !timer.Stop() {
 		return fmt.Errorf("the process hangs: %v", &p.stderr)
 	}
-	var exit *exec.ExitError
-	switch {
-	case p.err != nil:
+	if p.err != nil {
 		return fmt.Errorf("the report of the process: %w", p.err)
-	case p.stderr.Len() > 0:
-		return fmt.Errorf("the process: %v", &p.stderr)
-	case errors.As(err, &exit) && !exit.Exited(), err == nil: // killed
-		return nil
-	case runtime.GOOS == "windows" && exit != nil && exit.ExitCode() == 1: // killed, since it has not complained
-		return nil
 	}
-	return err
+	return complaint
 }
 
 // kill kills the process and waits for its end.
 func (p *process) kill() error {
-	if err := p.cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return err
-	}
+	p.child.kill()
 	return p.end()
 }
 

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package kill
+package main
 
 import "github.com/tidemark/tidemark/wal"
 

@@ -18,7 +18,7 @@ const window = 31
 // write appends until the process ends. The number of the writer decides how.
 func (u *user) write(writer int) {
 	const burst = 10 // records
-	every := time.Second * time.Duration(burst*u.writers) / time.Duration(u.rate)
+	const every = time.Second * burst * soakWriters / soakRate
 	for {
 		start := time.Now()
 		var ended []asyncAppend
@@ -47,7 +47,7 @@ func (u *user) appendOnce(writer int) int {
 	first, err := op.Do(l)
 	u.returned(op, first, err)
 	if err == nil && op.Kind == judge.MetaBatch && !bytes.Equal(l.Meta(), op.Meta()) {
-		u.fail(fmt.Errorf("the meta is %q, want %q", l.Meta(), op.Meta()))
+		u.must(fmt.Errorf("the meta is %q, want %q", l.Meta(), op.Meta()))
 	}
 	return op.N
 }
@@ -110,7 +110,7 @@ func (u *user) waitAgain(ended []asyncAppend) {
 		err := a.Wait(context.Background())
 		isForgotten := errors.Is(err, wal.ErrUnknownOutcome) // after many later failures
 		if !isForgotten && (err == nil) != (a.outcome == nil) {
-			u.fail(fmt.Errorf("%v: the first Wait returns %v, and the second %v", a.op, a.outcome, err))
+			u.must(fmt.Errorf("%v: the first Wait returns %v, and the second %v", a.op, a.outcome, err))
 		}
 	}
 }
@@ -132,7 +132,7 @@ func (u *user) truncateFront() {
 	u.gate.RLock()
 	defer u.gate.RUnlock()
 	retained := wal.LSN(retainedKilled)
-	if u.child == "lasting" {
+	if u.job.Lasts {
 		retained = retainedLasting
 	}
 	first, last := u.log.Load().Bounds()
@@ -158,7 +158,7 @@ func (u *user) reopen() {
 		u.gate.Lock()
 		u.doBarrier(judge.Op{Kind: judge.Close})
 		if err := u.open(); err != nil {
-			u.fail(fmt.Errorf("close and open: %w", err))
+			u.must(fmt.Errorf("close and open: %w", err))
 		}
 		u.gate.Unlock()
 		u.must(u.report.Printf(reopenedLine))
@@ -194,7 +194,7 @@ func (u *user) returned(op judge.Op, first wal.LSN, err error) {
 	case mayRefuse(op, err):
 		u.must(u.report.Refused(op))
 	default:
-		u.fail(fmt.Errorf("%v: %w", op, err))
+		u.must(fmt.Errorf("%v: %w", op, err))
 	}
 }
 

@@ -1,9 +1,6 @@
 package main
 
 import (
-	"bytes"
-	"context"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -14,60 +11,30 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// asCommand lets the test binary be the command, so that it can start itself.
-const asCommand = "SOAK_AS_COMMAND"
-
-func TestMain(m *testing.M) {
-	if os.Getenv(asCommand) != "" {
-		os.Exit(run(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
-	}
-	os.Exit(m.Run())
-}
-
 func TestSoakKillsAndLosesNothing(t *testing.T) {
 	need.Night(t, "a soak runs for a span of real time, and kills at moments that the clock decides")
-	t.Setenv(asCommand, "1")
-	var out, errs bytes.Buffer
-	require.Zero(t, run(t.Context(), []string{"-for", "2s", "-dir", t.TempDir()}, nil, &out, &errs), "%s%s", &out, &errs)
-	require.Regexp(t, `\n\d+s: [1-9]\d+ acknowledged, 0 lost; \d+ reopen cycles \(\d+ kills\), [1-9]\d* checks; disk full \d+ times\n`, out.String())
-	require.Contains(t, out.String(), "slopes not judged")
-}
-
-func TestSoakEndsInOrderWhenItIsInterrupted(t *testing.T) {
-	t.Setenv(asCommand, "1")
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	var out, errs bytes.Buffer
-	require.Zero(t, run(ctx, []string{"-for", "24h", "-dir", t.TempDir()}, nil, &out, &errs), "%s%s", &out, &errs)
-	require.Contains(t, out.String(), "acknowledged, 0 lost")
-}
-
-func TestSoakRefusesDirectoriesWithSomethingInThem(t *testing.T) {
-	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(dir+"/a", nil, 0o600))
-	var errs bytes.Buffer
-	require.Equal(t, 1, run(t.Context(), []string{"-dir", dir}, nil, nil, &errs))
-	require.Contains(t, errs.String(), "is not empty: it has a")
+	out := requireRuns(t, t.Context(), "2s", "soak")
+	require.Regexp(t, `\n\d+s: [1-9]\d+ acknowledged, 0 lost; \d+ reopen cycles \(\d+ kills\), [1-9]\d* checks; disk full \d+ times\n`, out)
+	require.Contains(t, out, "slopes not judged")
 }
 
 func TestAccountTakesItsOwnLinesAndPassesOnTheCalls(t *testing.T) {
-	a := newAccount("lasting")
+	a := newAccount(soakJob{Log: t.TempDir()})
 	for _, line := range []string{"i 1 b 2 0", "full", "a 1 1", "reopened", "sample 1e+06 -1 3 4 5", "closed"} {
 		require.NoError(t, a.note(line))
 	}
 	require.Equal(t, []sample{{1e6, -1, 3, 4, 5}}, a.samples)
 	require.Equal(t, 2, a.model.Acknowledged())
 
-	dir := t.TempDir()
-	empty, err := wal.Open(dir, nil)
+	empty, err := wal.Open(a.job.Log, nil)
 	require.NoError(t, err)
 	require.NoError(t, empty.Close())
-	require.ErrorContains(t, a.check(dir), "is lost")
+	require.ErrorContains(t, a.check(), "is lost")
 }
 
 func TestOnlyOutcomesAreProgress(t *testing.T) {
 	var p parent
-	a := newAccount("lasting")
+	a := newAccount(soakJob{})
 	progress := make(chan struct{}, 1)
 	require.NoError(t, p.take(strings.NewReader("i 1 b 2 0\nfull\nsample 1 2 3 4 5\n"), a, progress))
 	require.Empty(t, progress)

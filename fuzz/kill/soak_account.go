@@ -19,11 +19,10 @@ const (
 
 // account holds all that the children have reported about one log.
 type account struct {
-	name  string // "killed" or "lasting"
 	model *judge.Model
 
-	round  int  // the number of the current child
-	closed bool // that child has closed the log
+	job    soakJob // of the current child
+	closed bool    // that child has closed the log
 
 	// In all rounds:
 	episodes int // times that the disk was full
@@ -31,7 +30,14 @@ type account struct {
 	samples  []sample
 }
 
-func newAccount(name string) *account { return &account{name: name, model: judge.NewModel(1)} }
+func newAccount(job soakJob) *account { return &account{job: job, model: judge.NewModel(1)} }
+
+// beginRound prepares the job of the next child.
+func (a *account) beginRound(policy wal.SyncPolicy) {
+	a.job.Round++
+	a.job.Sync = policy
+	a.closed = false
+}
 
 // note reads one line of a report.
 func (a *account) note(line string) error {
@@ -55,9 +61,9 @@ func (a *account) note(line string) error {
 	return nil
 }
 
-// check judges the log in dir. In every other round it only reads, so the next child recovers the log.
-func (a *account) check(dir string) error {
-	l, err := wal.Open(dir, &wal.Options{SegmentSize: segmentSize, MustExist: true, ReadOnly: a.round%2 == 0})
+// check judges the log. In every other round it only reads, so the next child recovers the log.
+func (a *account) check() error {
+	l, err := wal.Open(a.job.Log, &wal.Options{SegmentSize: segmentSize, MustExist: true, ReadOnly: a.job.Round%2 == 0})
 	if err != nil {
 		return err
 	}

@@ -1,11 +1,8 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -19,19 +16,29 @@ import (
 const (
 	segmentSize = 2 << 20 // bytes: small, so that the log often makes and drops segments
 
+	soakWriters = 8    // goroutines that append, in each process
+	soakRate    = 4000 // most appends a second, in each process
+
 	// About how many records truncations at the front keep.
 	retainedLasting = 20_000
 	retainedKilled  = 2_000
 )
 
-// user is a child process, which uses a log.
+// soakJob is the job of a child that uses a log. Its report is a [judge.Report], with the lines of an [account].
+type soakJob struct {
+	Log   string
+	Lasts bool // it is never killed
+	Round int  // from 1
+	Sync  wal.SyncPolicy
+}
+
+// user does a soakJob.
 type user struct {
-	settings
-	dir    string
+	*trial
+	job    soakJob
+	reader reader
 	disk   *scarce
 	report *judge.Report
-	ctx    context.Context
-	fail   context.CancelCauseFunc // ends the process; the error says which promise was broken
 
 	gate    sync.RWMutex   // TruncateBack and reopen hold it for writing, and all other changes for reading
 	pending sync.WaitGroup // writers that have left the gate, and have outcomes to report
@@ -42,40 +49,34 @@ type user struct {
 	descriptors atomic.Int64
 }
 
-// child uses a log until stdin ends, and writes its report to stdout.
-func child(s settings, stdin io.Reader, stdout io.Writer) error {
-	ctx, fail := context.WithCancelCause(context.Background())
-	u := &user{settings: s, dir: s.logDir(s.child), disk: &scarce{}, ctx: ctx, fail: fail}
-	u.report = judge.NewReport(stdout, wal.SyncPolicy(s.policy), judge.ID(s.round)<<32)
+func (j soakJob) run(t *trial, report io.Writer) error {
+	u := &user{trial: t, job: j, disk: &scarce{}, report: judge.NewReport(report, j.Sync, judge.ID(j.Round)<<32)}
 	if err := u.open(); err != nil {
-		return fmt.Errorf("violation: open: %w", err)
+		return fmt.Errorf("open: %w", err)
 	}
-	go func() {
-		_, _ = io.Copy(io.Discard, stdin) // also ends if the parent dies
-		fail(nil)
-	}()
 	var all sync.WaitGroup
-	for w := range s.writers {
+	for w := range soakWriters {
 		all.Go(func() { u.write(w) })
 	}
 	all.Go(u.truncate)
 	all.Go(u.fill)
 	all.Go(u.follow)
 	all.Go(u.readPoints)
-	if s.child == "lasting" {
+	if j.Lasts {
 		all.Go(u.reopen)
 		all.Go(u.sample)
 	}
-	<-ctx.Done()
-	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) {
-		return fmt.Errorf("violation: %w", err) // at once, before a kill can hide it
+	<-t.ctx.Done()
+	if err := t.violation(); err != nil {
+		return err // at once, before a kill can hide it
 	}
 	all.Wait()
 	u.disk.full.Store(false)
 	if err := u.log.Load().Close(); err != nil {
-		return fmt.Errorf("violation: close: %w", err)
+		t.must(fmt.Errorf("close: %w", err))
 	}
-	return u.report.Printf(closedLine)
+	t.must(u.report.Printf(closedLine))
+	return t.violation()
 }
 
 func (u *user) open() error {
@@ -83,37 +84,31 @@ func (u *user) open() error {
 	u.disk.opening.Store(true) // recovery writes only to space that its files already have
 	defer u.disk.opening.Store(false)
 	disk := vfs.Wrap(vfs.OS(), u.disk.handle)
-	l, err := wal.Open(u.dir, &wal.Options{FS: disk, SegmentSize: segmentSize, Sync: wal.SyncPolicy(u.policy),
-		Logger: slog.New(slog.DiscardHandler)}) // the disk is meant to fill, and the parent takes any output for a failure
+	l, err := wal.Open(u.job.Log, &wal.Options{FS: disk, SegmentSize: segmentSize, Sync: u.job.Sync})
 	if err == nil {
 		u.log.Store(l)
 	}
 	return err
 }
 
-// must ends the process if err is not nil.
-func (u *user) must(err error) {
-	if err != nil {
-		u.fail(err)
+// follow follows the log again and again.
+func (u *user) follow() {
+	for u.wait(10 * time.Millisecond) {
+		u.must(u.reader.follow(u.ctx, u.log.Load(), 1000, 5*time.Second))
 	}
 }
 
-// wait waits for d. It returns false if the process must end.
-func (u *user) wait(d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-u.ctx.Done():
-		return false
-	case <-timer.C:
-		return true
+// readPoints reads single records.
+func (u *user) readPoints() {
+	for u.wait(time.Millisecond) {
+		u.must(u.reader.readOne(u.log.Load()))
 	}
 }
 
 // sample reports the resources that this process uses.
 func (u *user) sample() {
 	for u.wait(sampleEvery) {
-		s := takeSample(u.dir, u.descriptors.Load())
+		s := takeSample(u.job.Log, u.descriptors.Load())
 		u.must(u.report.Printf("%s %v %v %v %v %v", sampleLine, s[0], s[1], s[2], s[3], s[4]))
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/tidemark/tidemark/fuzz/internal/judge"
@@ -14,9 +13,8 @@ import (
 
 // writer writes the log in phases. Between two phases it closes the log, and opens it again.
 type writer struct {
+	*trial
 	reader reader
-	isOver atomic.Bool
-	broken atomic.Pointer[error] // the first promise that was broken
 
 	// These change only between phases.
 	dir             *directory
@@ -27,20 +25,18 @@ type writer struct {
 
 	// During a phase, mu guards the rest. It orders the operations, so each append knows its LSN.
 	mu    sync.Mutex
-	rng   *rand.Rand
 	ids   judge.IDs
 	model *judge.Model
 	calls map[judge.Kind]int
 }
 
 // newWriter makes a log at path, and opens it.
-func newWriter(path string, seed uint64) (*writer, error) {
+func newWriter(t *trial, path string) (*writer, error) {
 	dir, err := newDirectory(path)
 	if err != nil {
 		return nil, err
 	}
-	w := &writer{dir: dir, rng: rand.New(rand.NewPCG(seed, 1)), model: judge.NewModel(1), calls: map[judge.Kind]int{}}
-	w.reader = reader{rng: rand.New(rand.NewPCG(seed, 3)), done: w.stopped}
+	w := &writer{trial: t, dir: dir, model: judge.NewModel(1), calls: map[judge.Kind]int{}}
 	return w, w.open()
 }
 
@@ -52,26 +48,16 @@ func (w *writer) did() string {
 		appends, truncations, w.calls[judge.Reset], w.opens, w.restores, w.reader.records.Load())
 }
 
-func (w *writer) stopped() bool { return w.isOver.Load() }
-
-// stop ends the work. err is nil unless a promise is broken.
-func (w *writer) stop(err error) {
-	if err != nil {
-		w.broken.CompareAndSwap(nil, &err)
-	}
-	w.isOver.Store(true)
-}
-
 // open opens the log with random options, and checks it.
 func (w *writer) open() error {
 	o := wal.Options{
-		SegmentSize: []int64{wal.MinSegmentSize, 32 << 10, 256 << 10}[w.rng.IntN(3)],
-		Sync:        []wal.SyncPolicy{wal.SyncAlways, wal.SyncAlways, wal.SyncInterval, wal.SyncNone}[w.rng.IntN(4)],
+		SegmentSize: []int64{wal.MinSegmentSize, 32 << 10, 256 << 10}[rand.IntN(3)],
+		Sync:        []wal.SyncPolicy{wal.SyncAlways, wal.SyncAlways, wal.SyncInterval, wal.SyncNone}[rand.IntN(4)],
 		SyncEvery:   time.Millisecond,
 		ScrubRate:   1 << 30,
 		Hooks: wal.Hooks{
-			Damaged: func(err error) { w.stop(fmt.Errorf("the scrub reports damage in a healthy log: %w", err)) },
-			Failed:  func(err error) { w.stop(fmt.Errorf("the log failed: %w", err)) },
+			Damaged: func(err error) { w.must(fmt.Errorf("the scrub reports damage in a healthy log: %w", err)) },
+			Failed:  func(err error) { w.must(fmt.Errorf("the log failed: %w", err)) },
 		},
 	}
 	l, err := wal.Open(w.dir.path, &o)
@@ -80,7 +66,7 @@ func (w *writer) open() error {
 	}
 	w.log = l
 	w.opens++
-	w.pause = time.Duration(w.rng.IntN(3)) * 100 * time.Microsecond
+	w.pause = time.Duration(rand.IntN(3)) * 100 * time.Microsecond
 	if err := w.checkOpened(); err != nil {
 		return fmt.Errorf("open: %w", err)
 	}
@@ -104,34 +90,26 @@ func (w *writer) checkOpened() error {
 	return nil
 }
 
-// work writes and reads for that time, in phases of up to a second. Then it closes the log.
-func (w *writer) work(d time.Duration) error {
-	end := time.Now().Add(d)
-	for time.Now().Before(end) && !w.stopped() {
-		w.phase(min(time.Duration(1+w.rng.IntN(1000))*time.Millisecond, time.Until(end)))
-		if err := w.reopen(); err != nil {
-			w.stop(err)
-		}
+// work writes and reads in phases of up to a second, until the trial ends. Then it closes the log.
+func (w *writer) work() {
+	for w.ctx.Err() == nil {
+		w.phase(rand.N(time.Second))
+		w.must(w.reopen())
 	}
-	w.stop(w.do(judge.Op{Kind: judge.Close}))
-	if err := w.broken.Load(); err != nil {
-		return *err
-	}
-	return nil
+	w.must(w.do(judge.Op{Kind: judge.Close}))
 }
 
 // phase writes with up to four goroutines, and reads with one.
 func (w *writer) phase(d time.Duration) {
-	end := time.Now().Add(d)
+	ctx, cancel := context.WithTimeout(w.ctx, d)
+	defer cancel()
 	repeat := func(step func() error) {
-		for time.Now().Before(end) && !w.stopped() {
-			if err := step(); err != nil {
-				w.stop(err)
-			}
+		for ctx.Err() == nil {
+			w.must(step())
 		}
 	}
 	var wg sync.WaitGroup
-	for range 1 + w.rng.IntN(4) {
+	for range 1 + rand.IntN(4) {
 		wg.Go(func() { repeat(w.write) })
 	}
 	wg.Go(func() { repeat(w.read) })
@@ -150,7 +128,7 @@ func (w *writer) reopen() error {
 
 // backUpOrRestore makes a backup of the closed log, or restores the last backup, or does nothing.
 func (w *writer) backUpOrRestore() error {
-	choice := w.rng.IntN(4)
+	choice := rand.IntN(4)
 	switch {
 	case choice == 0 && w.dir.canRestore():
 		state, err := w.model.Expected()
@@ -168,7 +146,7 @@ func (w *writer) backUpOrRestore() error {
 }
 
 func (w *writer) read() error {
-	if err := w.reader.read(w.log); err != nil {
+	if err := readSomehow(w.ctx, &w.reader, w.log); err != nil {
 		return fmt.Errorf("a reader in the process of the writer: %w", err)
 	}
 	return nil
@@ -178,9 +156,8 @@ func (w *writer) read() error {
 func (w *writer) write() error {
 	w.mu.Lock()
 	p, err := w.step()
-	waits := w.rng.IntN(4) > 0
 	w.mu.Unlock()
-	if err == nil && waits && p.Last > 0 {
+	if err == nil && p.Last > 0 && rand.IntN(4) > 0 {
 		err = p.Wait(context.Background())
 	}
 	time.Sleep(w.pause)
@@ -193,20 +170,20 @@ func (w *writer) step() (p wal.Pending, err error) {
 	if err != nil {
 		return p, err
 	}
-	choice := w.rng.IntN(1000)
+	choice := rand.IntN(1000)
 	switch {
 	case choice < 20:
 		if state.Len() < 100 {
 			return p, nil
 		}
-		return p, w.do(judge.Op{Kind: judge.Front, Arg: state.First() + wal.LSN(w.rng.IntN(state.Len()-50))})
+		return p, w.do(judge.Op{Kind: judge.Front, Arg: state.First() + wal.LSN(rand.IntN(state.Len()-50))})
 	case choice < 22:
-		return p, w.do(judge.Op{Kind: judge.Reset, Arg: state.Last() + 1 + wal.LSN(w.rng.IntN(1000))})
+		return p, w.do(judge.Op{Kind: judge.Reset, Arg: state.Last() + 1 + wal.LSN(rand.IntN(1000))})
 	}
-	op := judge.Op{Kind: judge.AsyncBatch, N: 1 + w.rng.IntN(5), At: state.Last() + 1}
+	op := judge.Op{Kind: judge.AsyncBatch, N: 1 + rand.IntN(5), At: state.Last() + 1}
 	if choice < 60 && state.Len() > 0 {
 		op.Kind = judge.Overwrite
-		op.Arg = state.Last() - wal.LSN(w.rng.IntN(min(20, state.Len())))
+		op.Arg = state.Last() - wal.LSN(rand.IntN(min(20, state.Len())))
 		op.At = op.Arg + 1
 	}
 	op.After = state.WriterOf(op.At - 1)
