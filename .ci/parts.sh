@@ -40,7 +40,7 @@ part operator "each remedy that walctl prints, after each damage to each kind of
 part old-age '2,000 short runs of each kind of log, on ext4' 'old_age ext4' 'bench/engines/oldage bench/engines/go.mod' "$log adapter"
 part machines '2,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine 1000' cmd "$log"
 part queues '2,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue 1000' cmd "$log"
-part kernel 'real file systems: power cuts, the simulated disk beside them, odd situations, and a soak' on_real_systems 'fuzz/kill fuzz/internal fuzz/world fuzz/soak fuzz/histories' "$log"
+part kernel 'real file systems: power cuts, the simulated disk beside them, odd situations, and a soak' on_real_systems 'fuzz/kill fuzz/internal fuzz/world' "$log"
 part nobody "the README's test command with Go 1.27, as the user nobody, on a tmpfs, with a space in its path" as_nobody "$root adapter/compress adapter/s3"
 part wine 'the log and walctl for Windows' 'bash .ci/wine ./wal/... ./segment ./index ./recovery ./internal/... ./cmd/... -timeout 30m' "$log cmd .ci/wine"
 part processors 'the format and recovery on arm64, 386 and s390x, which continue the logs of each other' on_other_processors 'index segment recovery internal/testkit/refdecoder fuzz :!fuzz/mutants' "$log cmd"
@@ -106,7 +106,7 @@ long_part all-old-age '2,000 short runs of each kind of log, on XFS and btrfs' '
 long_part backlog 'the start of wal/queue and of adapter/otel after a kill, with 1 GiB and 10 GiB' large_backlogs 'bench/engines/otel bench/engines/go.mod' "$log adapter/otel"
 long_part engines "Pebble and goleveldb in waltest's crash test" 'go test -C bench/engines ./crashtest -scale ci -v -timeout 30m' 'bench/engines/crashtest bench/engines/go.mod' "$log"
 long_part tools 'the tests of the benchmarks and of the other unpublished modules' unpublished 'bench service/bench adapter/prometheus' "$below_service adapter service"
-long_part soak 'two hours of load, with kills and full disks' 'go run ./fuzz/soak -for 2h' 'fuzz/soak fuzz/internal' "$log"
+long_part soak 'two hours of load, with kills and full disks' 'go run ./fuzz/kill -for 2h soak' 'fuzz/kill fuzz/internal' "$log"
 for n in 0 1 2 3 4 5 6 7 8 9; do
 	long_part seeds-$((n + 1)) '10,000 seeds of the cluster' \
 		"go test -C service ./internal/cluster -timeout 0 -v -run ^TestSimulation\$ -sim.first $((n * 10000 + 1)) -sim.seeds 10000" service/internal/cluster "$below_service service"
@@ -202,8 +202,8 @@ on_real_systems() {
 	TEST_MOUNTS=1 go test ./wal/machine -run RealFileSystems
 	go run ./fuzz/world
 	step 'a soak, and readers in other processes'
-	go run ./fuzz/soak -for 30s
-	go run ./fuzz/histories -for 30s
+	go run ./fuzz/kill -for 30s soak
+	go run ./fuzz/kill -for 30s histories
 }
 
 old_age() {

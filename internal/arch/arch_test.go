@@ -73,20 +73,16 @@ var diagram = []row{
 	{"cmd/walctl/internal/picture", ""},
 	{"cmd/walctl/internal/stream", "recovery segment internal/human"},
 	{"cmd/walctl/internal/probe", "wal internal/vfs"},
-	{"examples/kv", "examples/kv/internal/killtest examples/kv/internal/migrate examples/kv/internal/engine examples/kv/internal/progress wal wal/archive wal/files wal/machine"},
-	{"examples/kv/internal/killtest", "examples/kv/internal/migrate examples/kv/internal/engine examples/kv/internal/progress wal wal/files wal/machine"},
-	{"examples/kv/internal/migrate", "examples/kv/internal/engine wal wal/archive wal/files wal/machine"},
+	{"examples/kv", "examples/kv/internal/killtest examples/kv/internal/engine wal wal/archive wal/files wal/machine"},
+	{"examples/kv/internal/killtest", "examples/kv/internal/engine wal wal/machine"},
 	{"examples/kv/internal/engine", "wal wal/machine"},
-	{"examples/kv/internal/progress", ""},
 	{"bench", "bench/load wal internal/vfs"},
 	{"bench/load", "wal wal/archive wal/streams internal/testkit/rounds"},
-	{"fuzz/soak", "fuzz/internal/judge wal segment internal/vfs"},
-	{"fuzz/histories", "fuzz/internal/judge wal recovery"},
 	{"fuzz/world", "wal"},
 	{"fuzz", ""},
 	{"internal/testkit/combined", core}, // for tests
 	{"internal/testkit/oracle", "wal recovery segment internal/testkit/view internal/vfs internal/vfs/memfs internal/frontfile"},
-	{"fuzz/kill", "fuzz/internal/judge"},
+	{"fuzz/kill", "fuzz/internal/judge wal recovery segment internal/vfs"},
 	{"fuzz/internal/judge", "wal"},
 	{"fuzz/mutants", ""}, // runs tests of this module, but uses none of its code
 	{"internal/testkit/damage", "internal/testkit/refdecoder internal/vfs/memfs internal/vfs"}, // for tests
@@ -175,7 +171,7 @@ var diagram = []row{
 //
 // An entry is a package, a package with all packages below it (x/...), or a pattern of file names.
 var restricted = map[string]string{
-	"os":              "internal/vfs/... internal/format/codec/key.go internal/testkit/child internal/human internal/testkit/manual internal/testkit/need internal/testkit/sample internal/testkit/sampledisk internal/testkit/scale internal/testkit/thindisk wal/files wal/archive internal/testkit/combined fuzz/kill fuzz/mutants " + programs,
+	"os":              "internal/vfs/... internal/format/codec/key.go internal/testkit/child internal/human internal/testkit/manual internal/testkit/need internal/testkit/sample internal/testkit/sampledisk internal/testkit/scale internal/testkit/thindisk wal/files wal/archive internal/testkit/combined fuzz/mutants " + programs,
 	"sync":            "wal/... internal/detach internal/format/codec internal/testkit/codectest internal/spin internal/testkit/storetest internal/testkit/combined internal/testkit/oracle internal/vfs/... fuzz/... " + programs,
 	"sync/atomic":     "wal/... internal/detach internal/format/codec internal/testkit/combined internal/vfs/... fuzz/... index " + programs,
 	"reflect":         "wal/machine/options.go fuzz/... " + programs,
@@ -189,7 +185,7 @@ var restricted = map[string]string{
 }
 
 // programs are commands. They are not part of the log.
-const programs = "cmd/... examples/... bench/... fuzz/soak fuzz/histories fuzz/world internal/testkit/testreport"
+const programs = "cmd/... examples/... bench/... fuzz/kill fuzz/world internal/testkit/testreport"
 
 // testify may be imported by test files only.
 const testify = "github.com/stretchr/testify"
