@@ -12,6 +12,7 @@ before:
     - bash .ci/notices notices/all cmd/walctl service/cmd/tidemark
     - bash .ci/notices notices/walctl cmd/walctl
     - bash .ci/notices notices/tidemark service/cmd/tidemark
+    - bash -c "mkdir -p man && go run -C cmd/walctl -tags nos3 . man >man/walctl.1"
 
 builds:
   - &program
@@ -54,7 +55,7 @@ nfpms:
     contents:
       - {src: LICENSE, dst: /usr/share/doc/walctl/copyright}
       - {src: notices/walctl, dst: /usr/share/doc/walctl/THIRD-PARTY-NOTICES}
-      - {src: docs/walctl.1, dst: /usr/share/man/man1/walctl.1}
+      - {src: man/walctl.1, dst: /usr/share/man/man1/walctl.1}
   - <<: *package
     id: tidemark
     package_name: tidemark

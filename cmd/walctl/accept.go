@@ -1,8 +1,9 @@
 package main
 
 import (
-	"flag"
 	"fmt"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/edit"
 )
@@ -27,7 +28,7 @@ Afterwards DIR is an ordinary log, and no backup. So accept a copy of your backu
 		{"walctl accept /var/lib/node/raft", "lets the last node of a raft group start from its backup"},
 	},
 	prints: []any{acceptedLine{}},
-	setup: func(t *tool, _ *flag.FlagSet) action {
+	setup: func(t *tool, _ *cli.Command) action {
 		return func(args []string) (int, error) {
 			accepted, err := edit.Accept(t.ctx, t.dir(args[0]))
 			if err != nil {

@@ -2,10 +2,11 @@ package main
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"os"
 	"time"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/edit"
@@ -39,11 +40,13 @@ compresses.`,
 	},
 	keys:   "encrypt with the last key in `FILE`",
 	prints: []any{appendedLine{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
-		var f appendFlags
-		flags.IntVar(&f.Batch, "batch", 1, "write `N` lines as one batch: a crash keeps all of them or none")
-		flags.Int64Var(&f.SegmentSize, "segment-size", wal.DefaultSegmentSize, "start a new segment after `BYTES`")
-		flags.BoolVar(&f.raw, "raw", false, "keep the exact bytes of each line, also a byte-order mark and a CR")
+	setup: func(t *tool, c *cli.Command) action {
+		f := appendFlags{AppendOptions: edit.AppendOptions{Batch: 1, SegmentSize: wal.DefaultSegmentSize}}
+		c.Flags = []cli.Flag{
+			valueFlag("batch", &f.Batch, parseInt, "write `N` lines as one batch: a crash keeps all of them or none"),
+			valueFlag("segment-size", &f.SegmentSize, parseSize, "start a new segment after `BYTES`"),
+			boolFlag("raw", &f.raw, "keep the exact bytes of each line, also a byte-order mark and a CR"),
+		}
 		return func(args []string) (int, error) {
 			return exitSound, runAppend(t.ctx, t.out, t.log(args[0]), t.stdin, args[1:], f)
 		}

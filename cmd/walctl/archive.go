@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"io/fs"
@@ -11,6 +10,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/urfave/cli/v3"
+	"github.com/xhit/go-str2duration/v2"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/archiving"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
@@ -63,30 +65,27 @@ An archive also lacks the snapshot file of a single etcdraft node.`,
 	},
 	keys:   keysForWhole,
 	prints: []any{archivedLine{}, endedLine{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
+	setup: func(t *tool, c *cli.Command) action {
 		o := archiving.UploadOptions{Progress: t.out.progress, Warn: t.out.warn}
-		flags.BoolVar(&o.Follow, "follow", false, "go on until Ctrl-C")
-		flags.DurationVar(&o.Archive.Interval, "every", time.Second, "with -follow: the `TIME` between two uploads")
-		flags.DurationVar(&o.Archive.Keep, "keep", 0, "delete the points that are older than this `TIME`; 0: none")
-		flags.BoolVar(&o.Archive.MustExist, "must-exist", false, "begin no new archive, for example on a disk that is not mounted")
-		flags.IntVar(&o.Archive.NewTimeline, "new-timeline", 0, "take over at once, even if the log lacks archived records, as timeline `N`")
-		flags.Func("perm", "in a directory: let new files have its permissions, up to the octal `MODE`; default 600", func(text string) error {
-			perm, err := strconv.ParseUint(text, 8, 9)
-			if err != nil {
-				return errors.New("want an octal mode, such as 640")
-			}
-			o.Perm = fs.FileMode(perm)
-			return nil
-		})
-		upload := t.wholeOrLogOnly(flags, content.Log.RefuseArchivedPart, func(args []string) (int, error) {
+		o.Archive.Interval = time.Second
+		var end bool
+		c.Flags = []cli.Flag{
+			boolFlag("follow", &o.Follow, "go on until Ctrl-C"),
+			valueFlag("every", &o.Archive.Interval, str2duration.ParseDuration, "with -follow: the `TIME` between two uploads"),
+			valueFlag("keep", &o.Archive.Keep, str2duration.ParseDuration, "delete the points that are older than this `TIME`; 0: none"),
+			boolFlag("must-exist", &o.Archive.MustExist, "begin no new archive, for example on a disk that is not mounted"),
+			valueFlag("new-timeline", &o.Archive.NewTimeline, parseInt, "take over at once, even if the log lacks archived records, as timeline `N`"),
+			valueFlag("perm", &o.Perm, parsePerm, "in a directory: let new files have its permissions, up to the octal `MODE`; default 600"),
+			boolFlag("end", &end, "make the log forget its archive"),
+		}
+		upload := t.wholeOrLogOnly(c, content.Log.RefuseArchivedPart, func(args []string) (int, error) {
 			return runArchive(t.ctx, t.out, t.log(args[0]), args[1], o)
 		})
-		end := flags.Bool("end", false, "make the log forget its archive")
 		return func(args []string) (int, error) {
 			switch {
-			case *end && len(args) == 1:
+			case end && len(args) == 1:
 				return exitSound, runEndArchive(t.out, t.dir(args[0]))
-			case *end:
+			case end:
 				return exitError, errors.New("archive: -end takes no STORE")
 			case len(args) == 1:
 				return exitError, errors.New("archive: want a STORE, or -end")
@@ -94,6 +93,14 @@ An archive also lacks the snapshot file of a single etcdraft node.`,
 			return upload(args)
 		}
 	},
+}
+
+func parsePerm(text string) (fs.FileMode, error) {
+	perm, err := strconv.ParseUint(text, 8, 9)
+	if err != nil {
+		return 0, errors.New("want an octal mode, such as 640")
+	}
+	return fs.FileMode(perm), nil
 }
 
 func runEndArchive(out printer, dir logdir.Dir) error {

@@ -31,7 +31,7 @@ func TestArchiveHistoryAndRestore(t *testing.T) {
 		require.NoError(t, l.Close())
 		text += withStore(fsys, store, "archive -json log STORE", "history STORE", "restore STORE new", "cat new 1 2",
 			"restore -time 2000-01-01T00:30:00Z STORE old", "cat old 1 2", "restore -json -rehearse -lsn 1 STORE scratch",
-			"archive old STORE", "append old", "archive old STORE", "history -json STORE", "restore -lsn 9 STORE other", "restore -time 1999-12-31 STORE other",
+			"archive old STORE", "append old", "archive old STORE", "history -json STORE", "restore -lsn 9 STORE other", "restore -time 1999-12-31T00:00:00Z STORE other",
 			"restore STORE", "restore -lsn 0 STORE other", "restore -time 12:00 STORE other", "archive log log/archive", "restore log other", "history s3:/bucket", "restore STORE s3://bucket", "restore -rehearse -time 30m STORE scratch", "history gs://bucket", "history s3://key:secret@bucket")
 		golden(t, "archive", text)
 		require.Contains(t, withStore(fsys, store, "archive log STORE"), "run walctl archive -new-timeline 3\nexit 1")

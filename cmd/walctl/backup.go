@@ -1,8 +1,9 @@
 package main
 
 import (
-	"flag"
 	"fmt"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/transfer"
@@ -46,8 +47,8 @@ until the log has removed its whole segment.`,
 	},
 	keys:   keysForWhole,
 	prints: []any{backupLine{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
-		return t.wholeOrLogOnly(flags, content.Log.RefusePart, func(args []string) (int, error) {
+	setup: func(t *tool, c *cli.Command) action {
+		return t.wholeOrLogOnly(c, content.Log.RefusePart, func(args []string) (int, error) {
 			done, err := transfer.Backup(t.ctx, t.log(args[0]), args[1], t.base, t.out.progress)
 			if err != nil {
 				return exitError, againWithSpace(err)

@@ -3,13 +3,14 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"math"
+	"strconv"
 	"time"
 
+	"github.com/urfave/cli/v3"
+
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -35,9 +36,9 @@ the time that its record begins with.`,
 	},
 	keys:   keysToRead,
 	prints: []any{catLine{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
+	setup: func(t *tool, c *cli.Command) action {
 		var stream string
-		streamFlag(flags, &stream, "read the stream with this `NAME`")
+		c.Flags = []cli.Flag{streamFlag(&stream, "read the stream with this `NAME`")}
 		return func(args []string) (int, error) { return runCat(t.ctx, t.out, t.log(args[0]), stream, args[1:]) }
 	},
 }
@@ -54,7 +55,7 @@ func (l catLine) String() string { return string(l.Data) }
 func runCat(ctx context.Context, out printer, log content.Log, stream string, args []string) (int, error) {
 	lsns := make([]segment.LSN, len(args))
 	for i, arg := range args {
-		n, err := human.Uint(arg, math.MaxUint64)
+		n, err := strconv.ParseUint(arg, 10, 64)
 		if err != nil || n == 0 {
 			return exitError, fmt.Errorf("cat: %q is no LSN: want a number from 1 on", arg)
 		}

@@ -1,9 +1,10 @@
 package main
 
 import (
-	"flag"
 	"fmt"
 	"time"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
@@ -35,7 +36,7 @@ To delete a consumer that no longer runs, see "walctl help drop".`,
 	},
 	keys:   keysToRead,
 	prints: []any{queueLine{}, consumerLine{}},
-	setup: func(t *tool, _ *flag.FlagSet) action {
+	setup: func(t *tool, _ *cli.Command) action {
 		return func(args []string) (int, error) { return exitSound, runConsumers(t.out, t.log(args[0])) }
 	},
 }

@@ -141,7 +141,7 @@ func requireDocumented(t *testing.T, session string) {
 	for line := range strings.Lines(session) {
 		if rest, ok := strings.CutPrefix(line, "$ walctl "); ok {
 			name, _, _ := strings.Cut(rest, " ")
-			c = must(find(name))
+			c = find(name)
 		}
 		var object map[string]any
 		if !strings.HasPrefix(line, "{") || json.Unmarshal([]byte(line), &object) != nil {

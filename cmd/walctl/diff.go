@@ -2,9 +2,10 @@ package main
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"iter"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/compare"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
@@ -37,7 +38,7 @@ program writes may have more records at its end.`,
 	},
 	keys:   keysToRead,
 	prints: []any{firstDifference{}, differentRange{}, comparison{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
+	setup: func(t *tool, _ *cli.Command) action {
 		return func(args []string) (int, error) { return runDiff(t.ctx, t.out, t.log(args[0]), t.log(args[1])) }
 	},
 }

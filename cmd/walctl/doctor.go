@@ -1,9 +1,10 @@
 package main
 
 import (
-	"flag"
 	"fmt"
 	"strings"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/probe"
 )
@@ -38,7 +39,7 @@ The exit code is 1 if an assumption is broken, and 0 otherwise.`,
 		{"sudo -u app walctl doctor /var/lib/app/log", "checks it for the user of the log"},
 	},
 	prints: []any{diagnosis{}, probe.Finding{}, probe.Option{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
+	setup: func(t *tool, _ *cli.Command) action {
 		return func(args []string) (int, error) {
 			facts, err := probe.Examine(t.ctx, args[0])
 			if err != nil {

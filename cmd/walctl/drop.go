@@ -1,10 +1,10 @@
 package main
 
 import (
-	"errors"
-	"flag"
 	"fmt"
 	"path/filepath"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/edit"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
@@ -46,15 +46,9 @@ archives the queue, run that first, or the archive gets a gap.`,
 	},
 	keys:   "with -consumer: write to an encrypted queue, with the keys in `FILE`",
 	prints: []any{dropLine{}, deletedLine{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
+	setup: func(t *tool, c *cli.Command) action {
 		var consumer string
-		flags.Func("consumer", "delete the consumer with this `NAME` from a queue", func(name string) error {
-			if name == "" {
-				return errors.New("want the name of a consumer")
-			}
-			consumer = name
-			return nil
-		})
+		c.Flags = []cli.Flag{textFlag("consumer", &consumer, "delete the consumer with this `NAME` from a queue")}
 		return func(args []string) (int, error) {
 			if consumer != "" {
 				lag, err := edit.DropConsumer(t.log(args[0]), consumer)

@@ -3,9 +3,10 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"iter"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
@@ -39,7 +40,7 @@ written it, although a power loss may still take the record. If the log's progra
 truncates records, dump says so and goes on.
 
 -raw prints only the data of the records, each with a newline after it, or with a
-zero byte if you add -0. Everything else goes to the standard error. To get the exact
+zero byte if you add -z. Everything else goes to the standard error. To get the exact
 bytes of a record, use "walctl cat".
 
 With -json, the lines for records, metas and gaps are those of "walctl recover -json",
@@ -85,20 +86,22 @@ the error and a summary of the rest.`,
 	keys: keysToRead,
 	prints: []any{recordLine{}, opLine{}, metaLine{}, nextLine{}, lostLine{}, droppedLine{}, failedLine{}, logLine{},
 		segmentHead{}, groupLine{}, restLine{}, slotLine{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
-		d := new(dumper)
-		flags.Uint64Var((*uint64)(&d.from), "from", 0, "start at the record with this `LSN`")
-		flags.Uint64Var((*uint64)(&d.to), "to", 0, "end after the record with this `LSN`")
-		flags.IntVar(&d.left, "n", -1, "print at most `N` records; -1 means all")
-		flags.Uint64Var(&d.last, "last", 0, "start `N` records before the end")
-		flags.BoolVar(&d.follow, "follow", false, "wait for new records")
-		flags.BoolVar(&d.unsynced, "unsynced", false, "with -follow: also print records that a power loss may still take")
-		flags.BoolVar(&d.hex, "x", false, "print all data in hexadecimal, not only the first 64 bytes")
-		flags.BoolVar(&d.raw, "raw", false, "print only the data of the records, each with a newline")
-		flags.BoolVar(&d.zero, "0", false, "with -raw: a zero byte instead of the newline")
-		flags.StringVar(&d.decode, "decode", "", "let `CMD` turn the data of the records into text")
-		flags.BoolVar(&d.groups, "groups", false, "show how the records lie in the files")
-		streamFlag(flags, &d.stream, "print the stream with this `NAME`")
+	setup: func(t *tool, c *cli.Command) action {
+		d := &dumper{left: -1}
+		c.Flags = []cli.Flag{
+			valueFlag("from", &d.from, parseUint, "start at the record with this `LSN`"),
+			valueFlag("to", &d.to, parseUint, "end after the record with this `LSN`"),
+			valueFlag("n", &d.left, parseInt, "print at most `N` records; -1 means all"),
+			valueFlag("last", &d.last, parseUint, "start `N` records before the end"),
+			boolFlag("follow", &d.follow, "wait for new records"),
+			boolFlag("unsynced", &d.unsynced, "with -follow: also print records that a power loss may still take"),
+			boolFlag("x", &d.hex, "print all data in hexadecimal, not only the first 64 bytes"),
+			boolFlag("raw", &d.raw, "print only the data of the records, each with a newline"),
+			boolFlag("z", &d.zero, "with -raw: a zero byte instead of the newline"),
+			textFlag("decode", &d.decode, "let `CMD` turn the data of the records into text"),
+			boolFlag("groups", &d.groups, "show how the records lie in the files"),
+			streamFlag(&d.stream, "print the stream with this `NAME`"),
+		}
 		return func(args []string) (int, error) {
 			d.out = t.out
 			d.log = t.log(args[0])
@@ -162,7 +165,7 @@ func (d *dumper) check() error {
 		}
 	}
 	if d.zero && !d.raw {
-		return errors.New("dump: -0 is only for -raw")
+		return errors.New("dump: -z is only for -raw")
 	}
 	return nil
 }

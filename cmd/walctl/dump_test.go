@@ -12,7 +12,7 @@ func TestDumpPrintsThePartThatIsAskedFor(t *testing.T) {
 	fsys := threeSegments(t)
 	for line, want := range map[string]string{
 		"dump log -raw":                            "one\ntwo\nthree\nfour\nfive\nsix\n",
-		"dump log -raw -0 -last 2":                 "five\x00six\x00",
+		"dump log -raw -z -last 2":                 "five\x00six\x00",
 		"dump log -raw -last 3 -n 1":               "four\n",
 		"dump log -raw -from 2 -to 4":              "two\nthree\nfour\n",
 		"dump log -raw -from 2 -to 4 -n 2":         "two\nthree\n",
@@ -34,7 +34,7 @@ func TestDumpPrintsThePartThatIsAskedFor(t *testing.T) {
 		"dump log -raw -json":      "-raw and -json exclude each other",
 		"dump log -groups -follow": "-groups and -follow exclude each other",
 		"dump log -from 1 -last 1": "-from and -last exclude each other",
-		"dump log -0":              "-0 is only for -raw",
+		"dump log -z":              "-z is only for -raw",
 		"dump -follow log/FRONT":   "-follow needs the directory of a log",
 		"dump -follow " + path(1):  "-follow needs the directory of a log",
 		"cat log 0":                `"0" is no LSN`,

@@ -2,9 +2,10 @@ package main
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"io"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/outfile"
@@ -45,8 +46,8 @@ import refuses the result.
 	},
 	keys:   keysForWhole,
 	prints: []any{savedRecord{}, savedMeta{}, savedEncoded{}, savedSnapshot{}, savedEnd{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
-		return t.wholeOrLogOnly(flags, content.Log.RefusePart, func(args []string) (int, error) {
+	setup: func(t *tool, c *cli.Command) action {
+		return t.wholeOrLogOnly(c, content.Log.RefusePart, func(args []string) (int, error) {
 			return runSave(t.ctx, t.out, transfer.Export, t.log(args[0]), args[1])
 		})
 	},

@@ -3,10 +3,12 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"strconv"
 	"time"
+
+	"github.com/urfave/cli/v3"
+	"github.com/xhit/go-str2duration/v2"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/probe"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
@@ -38,13 +40,14 @@ figures mean nothing either. See walctl doctor.`,
 		{"walctl fsync-test -for 10s -json /var/lib/app", "measures longer, for a script"},
 	},
 	prints: []any{syncVerdict{}, syncTimes{}, appendRate{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
-		each := flags.Duration("for", time.Second, "measure each way for this `TIME`")
+	setup: func(t *tool, c *cli.Command) action {
+		each := time.Second
+		c.Flags = []cli.Flag{valueFlag("for", &each, str2duration.ParseDuration, "measure each way for this `TIME`")}
 		return func(args []string) (int, error) {
-			if *each <= 0 {
-				return exitError, fmt.Errorf("fsync-test: -for is %v, want more than 0", *each)
+			if each <= 0 {
+				return exitError, fmt.Errorf("fsync-test: -for is %v, want more than 0", each)
 			}
-			r, err := measureDisk(t.ctx, t.out.progress, args[0], *each)
+			r, err := measureDisk(t.ctx, t.out.progress, args[0], each)
 			if err != nil {
 				return exitError, fmt.Errorf("fsync-test: %w", err)
 			}

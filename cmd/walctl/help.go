@@ -1,117 +1,73 @@
 package main
 
 import (
-	"flag"
 	"fmt"
-	"io"
 	"reflect"
 	"strings"
 	"text/tabwriter"
-
-	"github.com/tidemark/tidemark/internal/human"
 )
 
-var helpCommand = command{
-	name: "help", args: "[COMMAND|input]", max: 1,
-	short: "describe a command, or list all",
-	long: `
-Prints what a command does, its flags, examples, and the objects that it prints with -json.
-"walctl help input" prints the forms of numbers, times and text that the commands read.`,
-	setup: func(t *tool, flags *flag.FlagSet) action {
-		return func(args []string) (int, error) {
-			if len(args) == 0 {
-				printCommands(t.out.stdout)
-				return exitSound, nil
-			}
-			if args[0] == "input" {
-				fmt.Fprintln(t.out.stdout, human.Forms)
-				return exitSound, nil
-			}
-			c, err := find(args[0])
-			if err != nil {
-				return exitError, err
-			}
-			c.describe(t.out.stdout, c.flags())
-			return exitSound, nil
-		}
-	},
-}
+// about returns the description of walctl itself.
+func about() string {
+	var s strings.Builder
+	s.WriteString(`Only append, truncate, rotate, repair, drop, accept and archive -end change a log. The other
+commands take no lock on it, and work while a program writes to it. Those that look at a log also
+work on a read-only medium.
 
-// These commands print texts of all commands, so a list with them cannot be a constant.
-func init() {
-	sections[len(sections)-1].commands = []*command{&helpCommand, &manCommand, &completionCommand, &versionCommand}
-}
+"walctl help COMMAND" describes a command. A flag begins with one dash or two. For scripts, add
+-json after the command. No environment variable sets a flag.
 
-const about = `Walctl is the operator's tool for the directory of a Tidemark log.`
-
-const aboutEnd = `Only append, truncate, rotate, repair, drop, accept and archive -end change a log. The other commands take
-no lock on it, and work while a program writes to it. Those that look at a log also work on a read-only
-medium.
-
-Numbers are decimal: 010 is ten. BYTES may have a unit, as in 10MB or 1MiB. "walctl help input"
-lists all forms. For scripts, add -json after the command. No environment variable sets a flag.`
-
-// printCommands prints all commands and the exit codes.
-func printCommands(w io.Writer) {
-	fmt.Fprintln(w, about)
-	for _, s := range sections {
-		fmt.Fprintf(w, "\n%s:\n", s.title)
-		for _, c := range s.commands {
-			fmt.Fprintf(w, "  %-11s %s\n", c.name, c.short)
-		}
-	}
-	fmt.Fprintf(w, "\n%s\n\"walctl help COMMAND\" says more. The exit codes:\n", aboutEnd)
+The exit codes:`)
 	for _, e := range exitCodes {
-		fmt.Fprintf(w, "  %3d  %s\n", e.code, strings.ReplaceAll(e.text, "; ", "\n       "))
+		fmt.Fprintf(&s, "\n  %3d  %s", e.code, strings.ReplaceAll(e.text, "; ", "\n       "))
 	}
+	return s.String()
 }
 
-// flags returns the flags of c, to describe them.
-func (c *command) flags() *flag.FlagSet {
-	flags, _ := new(tool).prepare(c)
-	return flags
+// aboutInput is the text of "walctl help input".
+const aboutInput = `A number is decimal, so 010 is ten.
+
+BYTES may have a unit, as in 4096, 10MB, 1.5GB or 1MiB. k, M and G are powers of 1000. Ki, Mi
+and Gi are powers of 1024. A comma is refused.
+
+A duration needs a unit, as in 500ms, 90s, 15m, 12h, 7d, 1d6h or 2w. A day has 24 hours.
+
+A time has the form of RFC 3339, as in 2026-01-31T12:00:00Z or 2026-01-31T13:00:00.250+01:00.
+
+A path is on this machine. It is refused if it has "://". Only a STORE may be s3://BUCKET/PREFIX.
+
+Text may begin with a byte-order mark, and may then be in UTF-16. Its lines may end in CRLF.
+walctl detects no other encoding. append keeps such bytes as they are. import refuses them, and
+so does -keys.`
+
+// usage returns the form of the command line.
+func (c *command) usage() string {
+	return strings.TrimSpace("walctl " + c.name + " [options] " + c.args)
 }
 
-// usage returns the command line with its flags.
-func (c *command) usage(flags *flag.FlagSet) string {
-	words := []string{"walctl", c.name}
-	flags.VisitAll(func(f *flag.Flag) {
-		name, _ := flag.UnquoteUsage(f)
-		words = append(words, "["+strings.TrimSpace("-"+f.Name+" "+name)+"]")
-	})
-	return strings.Join(append(words, c.args), " ")
-}
-
-// describe prints the help of c.
-func (c *command) describe(w io.Writer, flags *flag.FlagSet) {
-	fmt.Fprintf(w, "%s\n\n%s\n", strings.TrimSpace(c.usage(flags)), strings.TrimSpace(c.long))
-	first := true
-	flags.VisitAll(func(f *flag.Flag) {
-		if first {
-			fmt.Fprintln(w)
-		}
-		first = false
-		name, usage := flag.UnquoteUsage(f)
-		fmt.Fprintf(w, "  %-21s %s\n", strings.TrimSpace("-"+f.Name+" "+name), usage)
-	})
+// description returns the text of c, with its examples and the objects of -json.
+func (c *command) description() string {
+	var s strings.Builder
+	fmt.Fprintln(&s, strings.TrimSpace(c.long))
 	if len(c.examples) > 0 {
-		fmt.Fprint(w, "\nExamples:\n")
+		fmt.Fprint(&s, "\nExamples:\n")
 	}
 	for _, e := range c.examples {
-		fmt.Fprintf(w, "  %s\n      %s\n", e.line, e.does)
+		fmt.Fprintf(&s, "  %s\n      %s\n", e.line, e.does)
 	}
 	if len(c.prints) > 0 {
-		fmt.Fprint(w, "\nThe objects of -json:\n")
+		fmt.Fprint(&s, "\nThe objects of -json:\n")
 	}
 	for _, v := range c.prints {
 		what, fields := fieldsOf(v)
-		fmt.Fprintf(w, "  %s\n", what)
-		table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+		fmt.Fprintf(&s, "  %s\n", what)
+		table := tabwriter.NewWriter(&s, 0, 8, 2, ' ', 0)
 		for _, f := range fields {
 			fmt.Fprintf(table, "    %s\t%s\n", f.name, f.doc)
 		}
-		_ = table.Flush() // the caller sees errors of w
+		_ = table.Flush() // a Builder does not fail
 	}
+	return strings.TrimSpace(s.String())
 }
 
 // field is a field of an object that is printed with -json.

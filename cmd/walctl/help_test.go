@@ -6,14 +6,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 func TestHelpHasTheFormsOfInput(t *testing.T) {
 	help := walctl(memfs.NewMem(), "", "help", "input")
 	require.Equal(t, exitSound, help.exit)
-	require.Equal(t, human.Forms+"\n", help.out)
+	require.Contains(t, help.out, "A duration needs a unit")
 }
 
 func TestEveryCommandIsDescribed(t *testing.T) {
@@ -27,6 +26,20 @@ func TestEveryCommandIsDescribed(t *testing.T) {
 		for _, e := range c.examples {
 			require.Contains(t, e.line, "walctl "+c.name)
 		}
+		for _, v := range c.prints {
+			what, fields := fieldsOf(v)
+			require.NotEmpty(t, what, "%T", v)
+			for _, f := range fields {
+				require.NotEmpty(t, f.name, "%T", v)
+				require.NotEmpty(t, f.doc, "%T: %s", v, f.name)
+			}
+		}
+	}
+}
+
+func TestEachWayToAskForHelpDescribesTheCommand(t *testing.T) {
+	for _, line := range []string{"help ls", "ls -h", "ls --help", "ls log -h"} {
+		answers(t, memfs.NewMem(), line, exitSound, "walctl ls [options] DIR")
 	}
 }
 

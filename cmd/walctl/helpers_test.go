@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/internal/testkit/need"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
@@ -93,6 +94,27 @@ func pass() {
 // run runs the command line on the operating system's file system.
 func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	return runOn(context.Background(), vfs.OS(), args, stdin, stdout, stderr)
+}
+
+// all returns the commands of all sections.
+func all() (list []*command) {
+	for _, s := range sections {
+		list = append(list, s.commands...)
+	}
+	return list
+}
+
+// flagsOf returns the flags of a command.
+func flagsOf(c *command) []cli.Flag { return new(tool).declare(c, "").Flags }
+
+// find returns the command with the name, or nil.
+func find(name string) *command {
+	for _, c := range all() {
+		if c.name == name {
+			return c
+		}
+	}
+	return nil
 }
 
 func must[T any](v T, err error) T {
@@ -175,6 +197,13 @@ func printed(t *testing.T, print func(printer) error) string {
 		require.NoError(t, p.stdout.Flush())
 	}
 	return out.String()
+}
+
+// asWalctl returns the path of a program with the name walctl, in a directory of its own.
+func asWalctl(t *testing.T) string {
+	path := filepath.Join(t.TempDir(), "walctl")
+	require.NoError(t, os.Symlink(must(os.Executable()), path)) // see TestMain
+	return path
 }
 
 // process returns walctl as a process of its own.

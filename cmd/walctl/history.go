@@ -3,8 +3,9 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/archiving"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -29,7 +30,7 @@ If one of the newest 100,000 pieces is missing, it says so, and exits with 2.
 "walctl restore -rehearse" checks that the objects of a point are sound.`,
 	examples: []example{{"walctl history s3://backups/db", "shows how far back, and how recent, the archive is"}},
 	prints:   []any{spanLine{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
+	setup: func(t *tool, _ *cli.Command) action {
 		return func(args []string) (int, error) { return exitSound, runHistory(t.ctx, t.out, t.fsys, args[0]) }
 	},
 }

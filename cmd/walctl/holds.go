@@ -2,9 +2,10 @@ package main
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"time"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/census"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
@@ -28,7 +29,7 @@ file goes when no hold keeps anything back, and when the program closes the log.
 Only the hold of an archive outlasts the program. holds shows it for a closed log too.`,
 	examples: []example{{"walctl holds /var/lib/db/wal", "shows why old segments are still there"}},
 	prints:   []any{keptLine{}, holdLine{}, archiveHoldLine{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
+	setup: func(t *tool, _ *cli.Command) action {
 		return func(args []string) (int, error) { return exitSound, runHolds(t.out, t.dir(args[0])) }
 	},
 }

@@ -1,9 +1,10 @@
 package main
 
 import (
-	"flag"
 	"fmt"
 	"io"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/transfer"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
@@ -65,18 +66,21 @@ create DIR for the user of the program.`,
 		{"walctl export DIR - | walctl import -from 4711 - NEW", "makes a log of the newest records"},
 	},
 	prints: []any{importedLine{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
+	setup: func(t *tool, c *cli.Command) action {
 		o := transfer.ImportOptions{Progress: t.out.progress}
+		o.To = transfer.NoEnd
+		o.SegmentSize = wal.DefaultSegmentSize
 		o.Open = func(path string) (io.ReadCloser, int64, error) { return openInput(t.fsys, t.stdin, path) }
-		flags.BoolVar(&o.KeepToGap, "keep-to-gap", false, "end the log before the first gap")
-		flags.BoolVar(&o.Renumber, "renumber", false, "close the gaps: later records get other LSNs")
-		flags.BoolVar(&o.Partial, "partial", false, "accept an IN that was cut off, and import the records that it has")
-		flags.StringVar(&o.Snapshot, "snapshot", "", "take the snapshot of an etcdraft node from this `FILE`, not from IN")
-		flags.BoolVar(&o.RecordsOnly, "records-only", false,
-			"write no snapshot, and make the log even if its etcdraft node, state machine or queue cannot start with it")
-		flags.Uint64Var((*uint64)(&o.From), "from", 0, "leave out the records before this `LSN`")
-		flags.Uint64Var((*uint64)(&o.To), "to", transfer.NoEnd, "leave out the records after this `LSN`")
-		flags.Int64Var(&o.SegmentSize, "segment-size", wal.DefaultSegmentSize, "start a new segment after `BYTES`")
+		c.Flags = []cli.Flag{
+			boolFlag("keep-to-gap", &o.KeepToGap, "end the log before the first gap"),
+			boolFlag("renumber", &o.Renumber, "close the gaps: later records get other LSNs"),
+			boolFlag("partial", &o.Partial, "accept an IN that was cut off, and import the records that it has"),
+			pathFlag("snapshot", &o.Snapshot, "take the snapshot of an etcdraft node from this `FILE`, not from IN"),
+			boolFlag("records-only", &o.RecordsOnly, "write no snapshot, and make the log even if its etcdraft node, state machine or queue cannot start with it"),
+			valueFlag("from", &o.From, parseUint, "leave out the records before this `LSN`"),
+			valueFlag("to", &o.To, parseUint, "leave out the records after this `LSN`"),
+			valueFlag("segment-size", &o.SegmentSize, parseSize, "start a new segment after `BYTES`"),
+		}
 		return func(args []string) (int, error) {
 			imported, err := transfer.Import(t.ctx, args[0], t.target(args[1]), o)
 			if err != nil {

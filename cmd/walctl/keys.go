@@ -3,10 +3,11 @@ package main
 import (
 	"cmp"
 	"context"
-	"flag"
 	"fmt"
 	"path/filepath"
 	"strings"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/census"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
@@ -48,7 +49,7 @@ This makes a plain copy, except of an etcdraft node with a snapshot:
 	},
 	keys:   "check that the keys in `FILE` decrypt everything",
 	prints: []any{keyLine{}, lostLine{}},
-	setup: func(t *tool, _ *flag.FlagSet) action {
+	setup: func(t *tool, _ *cli.Command) action {
 		return func(args []string) (int, error) { return runKeys(t.ctx, t.out, t.log(args[0])) }
 	},
 }

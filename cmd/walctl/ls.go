@@ -3,9 +3,10 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io/fs"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/census"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
@@ -49,18 +50,21 @@ writes nothing. The exit code is 0 unless DIR cannot be read or has no log.`,
 	},
 	keys:   keysForStreams,
 	prints: []any{logLine{}, segmentLine{}, archiveHoldLine{}, setLine{}, streamLine{}, isQueueLine{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
+	setup: func(t *tool, c *cli.Command) action {
 		var stream string
-		streamFlag(flags, &stream, "list only the stream with this `NAME`")
-		n := flags.Int("n", census.MostListed, "list at most `N` streams; -1 means all. The default is 20, and all with -json")
+		n := census.MostListed
+		c.Flags = []cli.Flag{
+			streamFlag(&stream, "list only the stream with this `NAME`"),
+			valueFlag("n", &n, parseInt, "list at most `N` streams; -1 means all. The default is 20, and all with -json"),
+		}
 		return func(args []string) (int, error) {
 			if stream != "" {
 				return exitSound, runLsStream(t.out, t.log(args[0]), stream)
 			}
-			if t.out.json && !isGiven(flags, "n") {
-				*n = -1
+			if t.out.json && !c.IsSet("n") {
+				n = -1
 			}
-			return exitSound, runLs(t.ctx, t.out, t.log(args[0]), *n)
+			return exitSound, runLs(t.ctx, t.out, t.log(args[0]), n)
 		}
 	},
 }

@@ -8,8 +8,9 @@
 // # Where things are
 //
 //	main.go        the list of commands, the exit codes, and one run of the program
-//	main_*.go      the flags, the input and the output that all commands share
-//	NAME.go        the command NAME, also help, man and completion; NAME_*.go are its parts
+//	main_*.go      the parser, the flags, the input and the output that all commands share
+//	NAME.go        the command NAME; NAME_*.go are its parts
+//	help.go        the texts of the help, which package cli prints
 //	kind_lines.go  what ls, stats and dump print about a set of streams, a state machine or a queue
 //
 // The tests of NAME.go are in NAME_test.go and NAME_*_test.go. These tests span several commands:
@@ -24,13 +25,14 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"log/slog"
 	"os"
 	"os/signal"
 	"syscall"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
@@ -114,6 +116,7 @@ type tool struct {
 	words   []string      // of the command line
 	keyFile string        // -keys; "": none
 	keys    *keyring.Ring // set once the flags are parsed
+	exit    int           // set once the command has run
 }
 
 func (t *tool) dir(path string) logdir.Dir { return logdir.Dir{FS: t.fsys, Path: path} }
@@ -135,8 +138,8 @@ type command struct {
 	min, max int    // number of arguments
 	keys     string // the usage of -keys; "": it has no such flag
 
-	// setup declares the flags and returns the function that runs the command.
-	setup func(t *tool, flags *flag.FlagSet) action
+	// setup adds the flags to c, and returns the function that runs the command.
+	setup func(t *tool, c *cli.Command) action
 }
 
 type example struct{ line, does string }
@@ -144,7 +147,7 @@ type example struct{ line, does string }
 // action runs a command. If it returns an error, the exit code follows from the error.
 type action func(args []string) (exit int, err error)
 
-// sections lists all commands, as the help shows them.
+// sections lists the commands. Package cli adds help and completion.
 var sections = []section{
 	{"Look at a log", []*command{
 		&verifyCommand,
@@ -181,28 +184,28 @@ var sections = []section{
 		&doctorCommand,
 		&fsyncTestCommand,
 	}},
-	{"About walctl", nil}, // see init
+	{aboutWalctl, []*command{
+		&manCommand,
+		&versionCommand,
+	}},
 }
+
+const aboutWalctl = "About walctl"
 
 type section struct {
 	title    string
 	commands []*command
 }
 
-// errUsage means that package flag has already printed the error.
-var errUsage = errors.New("usage")
-
 func (t *tool) run(args []string) int {
 	t.words = append([]string{"walctl"}, args...)
-	exit, err := t.dispatch(args)
+	err := t.root().Run(t.ctx, t.words)
 	if ferr := t.out.stdout.Flush(); err == nil {
 		err = ferr
 	}
 	switch {
 	case err == nil:
-		return exit
-	case errors.Is(err, errUsage):
-		return exitError
+		return t.exit
 	case errors.Is(err, context.Canceled) && t.ctx.Err() != nil:
 		fmt.Fprintln(t.out.stderr, "walctl: interrupted")
 		return exitInterrupted
@@ -234,96 +237,4 @@ func exitOf(err error) int {
 		return exitCorrupt
 	}
 	return exitError
-}
-
-func (t *tool) dispatch(args []string) (int, error) {
-	if len(args) == 0 {
-		printCommands(t.out.stderr)
-		return exitError, nil
-	}
-	if isHelp(args[0]) {
-		args[0] = helpCommand.name
-	}
-	c, err := find(args[0])
-	if err != nil {
-		return exitError, err
-	}
-	flags, do := t.prepare(c)
-	flags.SetOutput(t.out.stderr)
-	flags.Usage = func() {} // the whole help would scroll an error away
-	rest, err := parse(flags, args[1:])
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		c.describe(t.out.stderr, flags)
-		return exitSound, nil
-	case err != nil:
-		fmt.Fprintf(t.out.stderr, "want: %s\nsee: walctl help %s\n", c.usage(flags), c.name)
-		return exitError, errUsage
-	case len(rest) < c.min || len(rest) > c.max:
-		return exitError, fmt.Errorf("%s: got %d arguments, want: %s", c.name, len(rest), c.usage(flags))
-	}
-	if err := c.refuseEmpty(flags, rest); err != nil {
-		return exitError, err
-	}
-	if err := c.checkPaths(t.out, flags, rest); err != nil {
-		return exitError, err
-	}
-	t.keys, err = keyring.Open(t.keyFile)
-	if err != nil {
-		return exitError, err
-	}
-	return do(rest)
-}
-
-func isHelp(arg string) bool { return arg == "-h" || arg == "-help" || arg == "--help" }
-
-// prepare returns the flags of c, and the function that runs it once they are parsed.
-func (t *tool) prepare(c *command) (*flag.FlagSet, action) {
-	flags := flag.NewFlagSet(c.name, flag.ContinueOnError)
-	do := c.setup(t, flags)
-	flags.VisitAll(humanize)
-	if c.keys != "" {
-		flags.StringVar(&t.keyFile, "keys", "", c.keys)
-	}
-	if c.prints != nil {
-		flags.BoolVar(&t.out.json, "json", false, "print JSON, one object a line")
-	}
-	return flags, do
-}
-
-// all returns all commands in the order of the sections.
-func all() []*command {
-	var list []*command
-	for _, s := range sections {
-		list = append(list, s.commands...)
-	}
-	return list
-}
-
-func find(name string) (*command, error) {
-	for _, c := range all() {
-		if c.name == name {
-			return c, nil
-		}
-	}
-	return nil, fmt.Errorf("no command %q: see walctl help", name)
-}
-
-// parse accepts flags before, between and after the other arguments, which it returns. After
-// "--" it takes everything as an argument.
-func parse(flags *flag.FlagSet, args []string) (rest []string, err error) {
-	for {
-		if err := flags.Parse(args); err != nil {
-			return nil, err
-		}
-		left := flags.Args()
-		if n := len(args) - len(left); n > 0 && args[n-1] == "--" {
-			return append(rest, left...), nil
-		}
-		if len(left) == 0 {
-			return rest, nil
-		}
-		rest = append(rest, left[0])
-		args = left[1:]
-	}
 }

@@ -3,15 +3,16 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
-	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
-	"github.com/tidemark/tidemark/internal/human"
 )
 
 // The usages of -keys.
@@ -31,127 +32,134 @@ serves "walctl repair -from", but the program cannot start from it alone.`
 // refusePart is [content.Log.RefusePart] or [content.Log.RefuseArchivedPart].
 type refusePart func(log content.Log, ctx context.Context, command string) error
 
-// wholeOrLogOnly declares -log-only, and returns an action that runs do. Without that flag, it first lets refuse judge the log in
+// wholeOrLogOnly adds -log-only to c, and returns an action that runs do. Without that flag, it first lets refuse judge the log in
 // the first argument.
-func (t *tool) wholeOrLogOnly(flags *flag.FlagSet, refuse refusePart, do action) action {
-	logOnly := flags.Bool("log-only", false, "copy the log although a part of the program's state lies outside of it")
+func (t *tool) wholeOrLogOnly(c *cli.Command, refuse refusePart, do action) action {
+	var logOnly bool
+	c.Flags = append(c.Flags, boolFlag("log-only", &logOnly, "copy the log although a part of the program's state lies outside of it"))
 	return func(args []string) (int, error) {
-		if *logOnly {
+		if logOnly {
 			return do(args)
 		}
-		if err := refuse(t.log(args[0]), t.ctx, flags.Name()); err != nil {
+		if err := refuse(t.log(args[0]), t.ctx, c.Name); err != nil {
 			return exitError, err
 		}
 		return do(args)
 	}
 }
 
-// streamFlag declares -stream.
-func streamFlag(flags *flag.FlagSet, name *string, usage string) {
-	flags.Func("stream", "in a set of streams: "+usage, func(text string) error {
-		*name = text
-		if text == "" {
-			return errors.New("want the name of a stream")
-		}
-		return nil
-	})
+func boolFlag(name string, to *bool, usage string) cli.Flag {
+	return &cli.BoolFlag{Name: name, Destination: to, Usage: usage}
 }
 
-// isGiven reports whether the command line has the flag.
-func isGiven(flags *flag.FlagSet, name string) (given bool) {
-	flags.Visit(func(f *flag.Flag) {
-		if f.Name == name {
-			given = true
-		}
-	})
-	return given
+func textFlag(name string, to *string, usage string) cli.Flag {
+	return &cli.StringFlag{Name: name, Destination: to, Usage: usage}
 }
 
-// humanize makes a flag that holds a number or a duration accept the forms of package human. By
-// itself, package flag reads 010 as octal. A flag whose usage names its value `BYTES` takes a size.
-func humanize(f *flag.Flag) {
-	value, ok := f.Value.(flag.Getter)
-	if !ok {
-		return
-	}
-	switch value.Get().(type) {
-	case int, int64, uint, uint64, time.Duration:
-		name, _ := flag.UnquoteUsage(f)
-		f.Value = humanValue{value, name == "BYTES"}
-	}
+// pathFlag is a flag for a path on this machine.
+func pathFlag(name string, to *string, usage string) cli.Flag {
+	return &cli.StringFlag{Name: name, Destination: to, Usage: usage, TakesFile: true}
 }
 
-// humanValue passes a text to a value of package flag, in the form that has one meaning there.
-type humanValue struct {
-	flag.Getter
-	isSize bool
+func streamFlag(to *string, usage string) cli.Flag {
+	return textFlag("stream", to, "in a set of streams: "+usage)
 }
 
-// Set implements [flag.Value].
-func (v humanValue) Set(text string) error {
-	plain, err := v.plain(text)
-	if err != nil {
-		return err
-	}
-	return v.Getter.Set(plain)
+// valueFlag is a flag whose text goes through parse. Its default is the present value of *to.
+// The flags of package cli would read 010 as octal, and know neither 1MiB nor 7d.
+func valueFlag[T any](name string, to *T, parse func(string) (T, error), usage string) cli.Flag {
+	return &cli.FlagBase[T, func(string) (T, error), value[T]]{Name: name, Value: *to, Destination: to, Config: parse, Usage: usage}
 }
 
-func (v humanValue) plain(text string) (string, error) {
-	switch v.Get().(type) {
-	case time.Duration:
-		d, err := human.Duration(text)
-		return d.String(), err
-	case uint, uint64:
-		if !v.isSize {
-			n, err := human.Uint(text, math.MaxUint64)
-			return fmt.Sprint(n), err
-		}
-	}
-	n, err := human.Int(text, math.MinInt64, math.MaxInt64)
-	if err != nil && v.isSize {
-		n, err = human.Size(text)
-	}
-	return fmt.Sprint(n), err
+// value is the [cli.Value] of a [valueFlag], and its [cli.ValueCreator].
+type value[T any] struct {
+	to    *T
+	parse func(string) (T, error)
 }
 
-// refuseEmpty refuses an empty flag or argument, which is most often a variable that is not set. A command would take it for
-// no flag, or for the working directory.
-func (c *command) refuseEmpty(flags *flag.FlagSet, args []string) (err error) {
-	flags.Visit(func(f *flag.Flag) {
-		if value, ok := f.Value.(flag.Getter); ok && value.Get() == "" {
-			err = fmt.Errorf("%s: -%s is empty: give it a value, or leave it out", c.name, f.Name)
-		}
-	})
-	at := slices.Index(args, "")
-	if at < 0 {
-		return err
-	}
-	names := strings.Fields(c.args)
-	return fmt.Errorf("%s: %s is empty, want: %s", c.name, strings.Trim(names[min(at, len(names)-1)], "[]."), c.usage(flags))
+func (value[T]) Create(_ T, to *T, parse func(string) (T, error)) cli.Value {
+	return value[T]{to, parse}
 }
 
-// pathNames are the words of a usage that stand for a path on this machine.
-var pathNames = []string{"DIR", "FILE", "DIR|FILE", "IN", "OUT", "COPY", "A", "B"}
+// ToString keeps the default out of the help. The usage names it, if it matters.
+func (value[T]) ToString(T) string { return "" }
 
-// checkPaths refuses a URL or a path on another host where c wants a local one. It warns of a doubtful path.
-func (c *command) checkPaths(out printer, flags *flag.FlagSet, args []string) (err error) {
-	check := func(name, value string) {
-		isPath := slices.Contains(pathNames, name)
-		if remote := human.Local(value); remote != nil && isPath {
-			err = fmt.Errorf("%s: %s: %w", c.name, name, remote)
-		}
-		if warning := human.PlaceWarning(value); warning != "" && (isPath || name == "STORE") {
-			out.warn("%s: warning: %s: %s", c.name, name, warning)
-		}
-	}
-	flags.Visit(func(f *flag.Flag) {
-		name, _ := flag.UnquoteUsage(f)
-		check(name, f.Value.String())
-	})
-	for i, name := range strings.Fields(c.args) {
-		if i < len(args) {
-			check(strings.Trim(name, "[]"), args[i])
-		}
-	}
+func (v value[T]) Get() any       { return *v.to }
+func (v value[T]) String() string { return fmt.Sprint(*v.to) }
+
+func (v value[T]) Set(text string) (err error) {
+	*v.to, err = v.parse(text)
 	return err
 }
+
+func parseUint[T ~uint64](text string) (T, error) {
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("%w, want decimal digits", errors.Unwrap(err))
+	}
+	return T(n), nil
+}
+
+func parseInt(text string) (int, error) {
+	n, err := strconv.Atoi(text)
+	if err != nil {
+		return 0, fmt.Errorf("%w, want decimal digits", errors.Unwrap(err))
+	}
+	return n, nil
+}
+
+func parseSize(text string) (int64, error) {
+	if strings.Contains(text, ",") { // ParseBytes would read 1,5GB as 15 GB
+		return 0, errors.New("a comma may mark decimals or thousands: write 1.5GB or 1500MB")
+	}
+	size, err := humanize.ParseBytes(text)
+	if err != nil || size > math.MaxInt64 {
+		return 0, errors.New("want a size below 8EiB, such as 4096, 10MB or 1MiB")
+	}
+	return int64(size), nil
+}
+
+// checkFlags refuses an empty flag, which is most often a variable that is not set. A command would take it for no flag.
+// It also refuses a URL in the place of a path. words are those of the command line.
+func checkFlags(c *cli.Command, words []string) error {
+	for _, f := range c.Flags {
+		name := f.Names()[0]
+		isEmpty := false
+		switch f := f.(type) {
+		case *cli.BoolFlag: // package cli takes -replace= for -replace
+			isEmpty = f.IsSet() && (slices.Contains(words, "-"+name+"=") || slices.Contains(words, "--"+name+"="))
+		case *cli.StringFlag:
+			isEmpty = f.IsSet() && *f.Destination == ""
+			if f.TakesFile && isURL(*f.Destination) {
+				return fmt.Errorf("-%s %w", name, errURL)
+			}
+		}
+		if isEmpty {
+			return fmt.Errorf("-%s is empty: give it a value, or leave it out", name)
+		}
+	}
+	return nil
+}
+
+// checkArgs is checkFlags for the other arguments. A command would take an empty one for the working directory.
+func (c *command) checkArgs(args []string) error {
+	if len(args) < c.min || len(args) > c.max {
+		return fmt.Errorf("got %d arguments, want: %s", len(args), c.usage())
+	}
+	names := strings.Fields(c.args)
+	for i, arg := range args {
+		name := strings.Trim(names[min(i, len(names)-1)], "[].")
+		switch {
+		case arg == "":
+			return fmt.Errorf("%s is empty, want: %s", name, c.usage())
+		case isURL(arg) && name != "STORE":
+			return fmt.Errorf("%s %w", name, errURL)
+		}
+	}
+	return nil
+}
+
+// errURL does not repeat the URL, which may have a password.
+var errURL = errors.New("is a URL, want a path on this machine")
+
+func isURL(path string) bool { return strings.Contains(path, "://") }

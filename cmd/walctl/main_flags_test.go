@@ -1,7 +1,8 @@
 package main
 
 import (
-	"flag"
+	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 	"testing"
@@ -15,29 +16,26 @@ import (
 func TestEveryNumberOfEveryCommandIsDecimal(t *testing.T) {
 	numbers := 0
 	for _, c := range all() {
-		flags := c.flags()
-		flags.VisitAll(func(f *flag.Flag) {
-			value, ok := f.Value.(flag.Getter)
-			if !ok {
-				return
-			}
-			forms := map[string]string{"010": "10", "09": "9", "0x10": "16", "1_000": "1000"}
-			switch value.Get().(type) {
-			case bool, string, float64:
-				return
+		for _, f := range flagsOf(c) {
+			forms := map[string]string{"010": "10", "09": "9"}
+			switch f.Get().(type) {
+			case bool, string, time.Time, fs.FileMode:
+				continue
 			case time.Duration:
-				forms = map[string]string{"010s": "10s", "1.5d": "36h0m0s"}
-			}
-			if name, _ := flag.UnquoteUsage(f); name == "BYTES" {
+				forms = map[string]string{"010s": "10s", "1.5d": "36h0m0s", "7d": "168h0m0s"}
+			case int64:
 				forms["1MiB"] = "1048576"
+				forms["1.5GB"] = "1500000000"
 			}
 			for text, want := range forms {
-				require.NoError(t, value.Set(text), "%s -%s", c.name, f.Name)
-				require.Equal(t, want, value.String(), "%s -%s", c.name, f.Name)
+				require.NoError(t, f.Set("", text), "%s %s", c.name, f)
+				require.Equal(t, want, fmt.Sprint(f.Get()), "%s %s", c.name, f)
 			}
-			require.ErrorContains(t, value.Set("1,5"), "comma")
+			for _, text := range []string{"1,5", "1,5GB", "1,5d", "0x10", "9EiB"} {
+				require.Error(t, f.Set("", text), "%s %s: %s", c.name, f, text)
+			}
 			numbers++
-		})
+		}
 	}
 	require.GreaterOrEqual(t, numbers, 14)
 }
@@ -49,8 +47,8 @@ func TestTruncateKeepsTenRecordsFor010(t *testing.T) {
 }
 
 func TestABadFlagPrintsItsCauseWithoutTheWholeHelp(t *testing.T) {
-	r := walctl(memfs.NewMem(), "", "dump", "-from", "1,000", dir)
-	require.Regexp(t, `^invalid value .*comma.*\nwant: walctl dump .*\nsee: walctl help dump\n$`, r.errors)
+	r := walctl(memfs.NewMem(), "", "append", "-segment-size", "1,5GB", dir)
+	require.Regexp(t, `^walctl: invalid value .*comma.*\nsee: walctl append -h\n$`, r.errors)
 }
 
 func TestBehindTwoDashesThereAreNoFlags(t *testing.T) {
@@ -60,29 +58,34 @@ func TestBehindTwoDashesThereAreNoFlags(t *testing.T) {
 
 func TestNoCommandTakesAURLForAPath(t *testing.T) {
 	fsys := threeSegments(t)
-	for _, line := range []string{"backup log s3://b/p", "export log nas:/f", "import - gs://b", "append me@nas:log", "archive log nas:/a", "repair -from s3://b log",
-		"backup log backup.example.com:backups/wal", "archive log nas:wal", "recover log 10.0.0.1:wal", "restore me@nas:wal new", "backup log ~/wal"} {
-		require.Contains(t, session(fsys, line), "write ./ before it\nexit 1")
+	for _, line := range []string{
+		"backup log s3://b/p", "export log ssh://me:secret@nas/f", "import - gs://b", "append nfs://nas/log",
+		"archive log gs://b", "archive log s3:/b", "repair -from s3://b log", "ls -keys https://me:secret@host/keys log",
+	} {
+		r := walctl(fsys, typed, strings.Fields(line)...)
+		require.Equal(t, exitError, r.exit, line)
+		require.Contains(t, r.errors, "URL, want a", line)
+		require.NotContains(t, r.errors, "secret", line)
 	}
 	require.Equal(t, []string{dir}, must(fsys.List(".")))
 }
 
-func TestADoubtfulPathGetsAWarningUnlessItBeginsWithADot(t *testing.T) {
-	fsys := threeSegments(t)
-	require.Contains(t, session(fsys, "backup log orders:0"), "warning: OUT: using a path below the working directory")
-	require.NotContains(t, session(fsys, "backup log ./nas:wal"), "warning")
-	require.ElementsMatch(t, []string{dir, "orders:0", "nas:wal"}, must(fsys.List(".")))
+func TestALogMayHaveTheNameOfTheHelp(t *testing.T) {
+	for _, name := range []string{"help", "h"} {
+		answers(t, memfs.NewMem(), "append "+name, exitSound, "durable: records 1 to 2")
+	}
 }
 
 func TestNoCommandTakesAnEmptyValue(t *testing.T) {
 	fsys := memfs.NewMem()
 	for _, c := range all() {
 		line := append([]string{c.name}, slices.Repeat([]string{"name"}, c.min)...)
-		c.flags().VisitAll(func(f *flag.Flag) {
-			r := walctl(fsys, typed, append(slices.Clone(line), "-"+f.Name+"=")...)
+		for _, f := range flagsOf(c) {
+			name := f.Names()[0]
+			r := walctl(fsys, typed, append(slices.Clone(line), "-"+name+"=")...)
 			require.Equal(t, exitError, r.exit)
-			require.Regexp(t, `-`+f.Name+` is empty|value "" for (flag )?-`+f.Name, r.errors, c.name)
-		})
+			require.Regexp(t, `-`+name+` is empty|value "" for flag -`+name, r.errors, c.name)
+		}
 		for at := range min(c.max, 3) {
 			args := slices.Repeat([]string{"name"}, max(c.min, at+1))
 			args[at] = ""

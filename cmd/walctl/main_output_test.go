@@ -32,9 +32,9 @@ func TestBrokenPipeEndsQuietly(t *testing.T) {
 	need.Programs(t, "sh", "head")
 	dir := filepath.Join(t.TempDir(), "log")
 	require.Equal(t, 0, run([]string{"append", "-batch", "1000", dir}, strings.NewReader(strings.Repeat("line\n", 100_000)), new(strings.Builder), os.Stderr))
+	program := asWalctl(t)
 	for _, line := range [][]string{{"dump", dir}, {"dump", "-json", dir}, {"dump", "-groups", dir}, {"dump", "-follow", "-from", "1", dir}} {
-		pipe := exec.Command("sh", "-c", fmt.Sprintf("%q -test.run TestIsWalctl | head -n 1", os.Args[0]))
-		pipe.Env = append(os.Environ(), "WALCTL_LINE="+strings.Join(line, "\n"))
+		pipe := exec.Command("sh", append([]string{"-c", `"$0" "$@" | head -n 1`, program}, line...)...)
 		var errs strings.Builder
 		pipe.Stderr = &errs
 		out, err := pipe.Output()

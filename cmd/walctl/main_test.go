@@ -69,8 +69,8 @@ func TestBadUsage(t *testing.T) {
 	for line, says := range map[string]string{
 		"":                          "Look at a log:",
 		"list log":                  `no command "list"`,
-		"help list":                 `no command "list"`,
-		"ls":                        "ls: got 0 arguments, want: walctl ls [-json] [-keys FILE] [-n N] [-stream NAME] DIR",
+		"help list":                 "No help topic for 'list'",
+		"ls":                        "ls: got 0 arguments, want: walctl ls [options] DIR",
 		"ls log other":              "got 2 arguments",
 		"verify -expect x log":      `invalid value "x"`,
 		"dump -q log":               "flag provided but not defined: -q",

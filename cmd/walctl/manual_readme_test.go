@@ -6,13 +6,16 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/internal/testkit/manual"
 	"github.com/tidemark/tidemark/internal/testkit/need"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -109,11 +112,10 @@ func TestCommandsAndFlagsOfTheManualExist(t *testing.T) {
 	mentions := manual.Mentions(t, "walctl")
 	require.NotEmpty(t, mentions)
 	for _, m := range mentions {
-		c, err := find(m.Words[0])
-		require.NoError(t, err, m)
-		flags := c.flags()
+		succeeds(t, memfs.NewMem(), "help", m.Words[0])
 		for _, name := range m.Flags() {
-			require.NotNil(t, flags.Lookup(name), "%v: -%s", m, name)
+			named := func(f cli.Flag) bool { return f.Names()[0] == name }
+			require.True(t, slices.ContainsFunc(flagsOf(find(m.Words[0])), named), "%v: -%s", m, name)
 		}
 	}
 }

@@ -2,7 +2,8 @@ package main
 
 import (
 	"context"
-	"flag"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logmap"
@@ -34,9 +35,10 @@ map changes nothing in DIR. The exit code is 0 even if the log is damaged: see
 	keys: keysForStreams,
 	prints: []any{picture.Log{}, picture.Segment{}, picture.Group{}, picture.Finding{}, picture.Hold{}, picture.Bar{},
 		picture.Set{}, picture.Stream{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
-		path := flags.String("o", "", "write the page to a new `FILE`")
-		return func(args []string) (int, error) { return exitSound, runMap(t.ctx, t.out, t.log(args[0]), *path) }
+	setup: func(t *tool, c *cli.Command) action {
+		var path string
+		c.Flags = []cli.Flag{pathFlag("o", &path, "write the page to a new `FILE`")}
+		return func(args []string) (int, error) { return exitSound, runMap(t.ctx, t.out, t.log(args[0]), path) }
 	},
 }
 

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"flag"
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/transfer"
 )
@@ -35,7 +35,7 @@ cuts off.`,
 		{"walctl recover -json /var/lib/db/wal - | jq -r 'select(.data) | .data | @base64d'", "prints the records as text"},
 	},
 	prints: []any{savedRecord{}, savedMeta{}, savedEncoded{}, savedGap{}, savedSnapshot{}, savedEnd{}},
-	setup: func(t *tool, _ *flag.FlagSet) action {
+	setup: func(t *tool, _ *cli.Command) action {
 		return func(args []string) (int, error) {
 			return runSave(t.ctx, t.out, transfer.Recover, t.log(args[0]), args[1])
 		}

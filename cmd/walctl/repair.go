@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/repair"
@@ -68,15 +69,17 @@ is as before, or Open refuses it and names the command.`,
 	},
 	keys:   keysForStreams,
 	prints: []any{repairLine{}, leftLine{}, savedLine{}, damageLine{}, degradedLine{}, costLine{}, noteLine{}, choiceLine{}, verdictLine{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
-		o := repair.Options{Command: t.words, Progress: t.out.progress}
-		flags.BoolVar(&o.DryRun, "n", false, "change nothing; print what repair would do")
-		flags.StringVar(&o.From, "from", "", "take damaged groups and missing segments from the copy of the log in the "+
-			"directory `COPY`")
-		flags.Int64Var(&o.Search, "search", 64<<10, "look for a flipped bit in records of up to `BYTES`; "+
-			"512 KiB and more take a minute each")
-		flags.BoolVar(&o.Undo, "undo", false, "first undo a repair or a restore that has not finished")
-		consent := consentFlags(flags)
+	setup: func(t *tool, c *cli.Command) action {
+		o := repair.Options{Command: t.words, Progress: t.out.progress, Search: 64 << 10}
+		c.Flags = []cli.Flag{
+			boolFlag("n", &o.DryRun, "change nothing; print what repair would do"),
+			pathFlag("from", &o.From, "take damaged groups and missing segments from the copy of the log in the "+
+				"directory `COPY`"),
+			valueFlag("search", &o.Search, parseSize, "look for a flipped bit in records of up to `BYTES`; "+
+				"512 KiB and more take a minute each"),
+			boolFlag("undo", &o.Undo, "first undo a repair or a restore that has not finished"),
+		}
+		consent := consentFlags(c)
 		return func(args []string) (_ int, err error) {
 			o.Consent, err = consent()
 			if err != nil {
@@ -90,29 +93,32 @@ is as before, or Open refuses it and names the command.`,
 	},
 }
 
-// consentFlags declares the flags that give something up. After parsing, the result returns what they ask for.
-func consentFlags(flags *flag.FlagSet) func() (verify.Consent, error) {
+// consentFlags adds the flags that give something up to cmd. After parsing, the result returns what they ask for.
+func consentFlags(cmd *cli.Command) func() (verify.Consent, error) {
 	var c verify.Consent
-	flags.StringVar(&c.Loss, "accept-loss", "", "give up the records `FIRST-LAST`, from FIRST on with \"FIRST-\", or \"none\"; "+
-		"commas join ranges. Alone: put zeros in the place of bad sectors")
-	streamFlag(flags, &c.Stream, "with -reuse-lsns, give up records of the state machine with this `NAME`")
-	given := map[verify.Step]*bool{}
-	for step, usage := range map[verify.Step]string{
+	cmd.Flags = append(cmd.Flags,
+		textFlag("accept-loss", &c.Loss, "give up the records `FIRST-LAST`, from FIRST on with \"FIRST-\", or \"none\"; "+
+			"commas join ranges. Alone: put zeros in the place of bad sectors"),
+		streamFlag(&c.Stream, "with -reuse-lsns, give up records of the state machine with this `NAME`"))
+	usages := map[verify.Step]string{
 		verify.ReuseLSNs:   "with -accept-loss: end the log before the damage; new records get the lost LSNs",
 		verify.DropAll:     "with -accept-loss: drop all records, and go on after the last lost LSN",
 		verify.Rebuild:     "with -accept-loss: make a new log of all records that can be read, with their LSNs",
 		verify.KeepLater:   "with -accept-loss: make a new log of the records after the damage, with their LSNs",
 		verify.Renumber:    "with -accept-loss: make a new log without the gaps; later records get lower LSNs",
 		verify.LostChanges: "in a set of streams: go on without the changes of which no copy can be read",
-	} {
-		given[step] = flags.Bool(string(step), false, usage)
+	}
+	steps := slices.Sorted(maps.Keys(usages))
+	for _, step := range steps {
+		cmd.Flags = append(cmd.Flags, &cli.BoolFlag{Name: string(step), Usage: usages[step]})
 	}
 	return func() (_ verify.Consent, err error) {
-		for _, step := range slices.Sorted(maps.Keys(given)) {
-			if *given[step] && c.Step != "" {
+		for _, step := range steps {
+			given := cmd.Bool(string(step))
+			if given && c.Step != "" {
 				return c, fmt.Errorf("-%s and -%s exclude each other", c.Step, step)
 			}
-			if *given[step] {
+			if given {
 				c.Step = step
 			}
 		}

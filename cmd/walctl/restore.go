@@ -3,10 +3,12 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/urfave/cli/v3"
+	"github.com/xhit/go-str2duration/v2"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/archiving"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
@@ -14,7 +16,6 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/transfer"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/format/kind"
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -69,38 +70,27 @@ A raft node refuses a restored log: see "walctl help accept".`,
 	},
 	prints: []any{restoredLine{}, putBackLine{}},
 	keys:   "decrypt the snapshot, and check the log, with the keys in `FILE`",
-	setup: func(t *tool, flags *flag.FlagSet) action {
+	setup: func(t *tool, c *cli.Command) action {
 		o := archiving.RestoreOptions{Progress: t.out.progress, Warn: t.out.warn}
-		const timeUsage = "the newest point that is not later than `TIME`, such as 2026-01-31T12:00Z; 15m means so long ago"
-		flags.Func("time", timeUsage, func(text string) error {
-			ago, err := human.Duration(text)
-			o.Archive.Time = time.Now().Add(-ago)
-			if err != nil || ago < 0 {
-				o.Archive.Time, err = human.Time(text)
-			}
-			if err != nil {
-				return fmt.Errorf("%w. A duration such as 15m means so long ago", err)
-			}
-			return nil
-		})
-		flags.Uint64Var(&o.Archive.Piece, "piece", 0, "the point with the number `N`")
-		flags.Uint64Var((*uint64)(&o.Archive.LSN), "lsn", 0, "end the log with this `LSN`")
-		flags.Uint64Var((*uint64)(&o.Archive.First), "first",
-			0, "begin the log with this `LSN` at the latest, even if it had been dropped")
-		flags.IntVar(&o.Archive.FirstTimeline, "first-timeline", 0, "the program's state was copied in timeline `N`")
-		flags.StringVar(&o.Snapshot, "snapshot", "", "write the program's snapshot to the new `FILE`")
-		flags.BoolVar(&o.LogOnly, "log-only", false, "leave out the program's snapshot")
-		flags.BoolVar(&o.Archive.AcceptLoss, "accept-loss", false, "go on although keys or live records are missing")
-		flags.BoolVar(&o.Rehearse, "rehearse", false, "remove the log again")
-		replace := flags.Bool("replace", false, "DIR may have a log: put the restored one in its place")
+		var replace bool
+		c.Flags = []cli.Flag{
+			valueFlag("time", &o.Archive.Time, parseMoment,
+				"the newest point that is not later than `TIME`, such as 2026-01-31T12:00:00Z; 15m means so long ago"),
+			valueFlag("piece", &o.Archive.Piece, parseUint, "the point with the number `N`"),
+			valueFlag("lsn", &o.Archive.LSN, parseUint, "end the log with this `LSN`"),
+			valueFlag("first", &o.Archive.First, parseUint, "begin the log with this `LSN` at the latest, even if it had been dropped"),
+			valueFlag("first-timeline", &o.Archive.FirstTimeline, parseInt, "the program's state was copied in timeline `N`"),
+			pathFlag("snapshot", &o.Snapshot, "write the program's snapshot to the new `FILE`"),
+			boolFlag("log-only", &o.LogOnly, "leave out the program's snapshot"),
+			boolFlag("accept-loss", &o.Archive.AcceptLoss, "go on although keys or live records are missing"),
+			boolFlag("rehearse", &o.Rehearse, "remove the log again"),
+			boolFlag("replace", &replace, "DIR may have a log: put the restored one in its place"),
+		}
 		return func(args []string) (_ int, err error) {
-			flags.Visit(func(f *flag.Flag) {
-				if f.Value.String() == "0" && f.Name != "snapshot" && f.Name != "keys" { // it would mean the newest point
-					err = fmt.Errorf("restore: -%s is 0, want 1 or more", f.Name)
+			for _, name := range []string{"piece", "lsn", "first", "first-timeline"} {
+				if c.IsSet(name) && fmt.Sprint(c.Value(name)) == "0" { // it would mean the newest point
+					return exitError, fmt.Errorf("restore: -%s is 0, want 1 or more", name)
 				}
-			})
-			if err != nil {
-				return exitError, err
 			}
 			dir := ""
 			o.InTemp = len(args) == 1
@@ -108,9 +98,9 @@ A raft node refuses a restored log: see "walctl help accept".`,
 				dir = args[1]
 			}
 			o.Target = t.target(dir)
-			o.Target.Replace = *replace
+			o.Target.Replace = replace
 			if backup := t.log(args[0]); backup.Has(segment.FrontName) && !o.InTemp {
-				err = runPutBack(t.ctx, t.out, flags, backup, o.Target)
+				err = runPutBack(t.ctx, t.out, c.LocalFlagNames(), backup, o.Target)
 			} else {
 				err = runRestore(t.ctx, t.out, args[0], t.log(dir), o)
 			}
@@ -122,14 +112,24 @@ A raft node refuses a restored log: see "walctl help accept".`,
 	},
 }
 
-func runPutBack(ctx context.Context, out printer, flags *flag.FlagSet, backup content.Log, to stage.Target) (err error) {
-	flags.Visit(func(f *flag.Flag) {
-		if !slices.Contains([]string{"replace", "keys", "json"}, f.Name) {
-			err = fmt.Errorf("restore: -%s is for an archive, and %s has a backup", f.Name, backup.Path)
-		}
-	})
+// parseMoment reads a time, or a duration that says how long ago it was.
+func parseMoment(text string) (time.Time, error) {
+	if ago, err := str2duration.ParseDuration(text); err == nil && ago >= 0 {
+		return time.Now().Add(-ago), nil
+	}
+	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return err
+		return at, errors.New("want a time with seconds and a zone, such as 2026-01-31T12:00:00Z, or a duration such as 15m")
+	}
+	return at, nil
+}
+
+// runPutBack restores a backup. flags are the names of the flags on the command line.
+func runPutBack(ctx context.Context, out printer, flags []string, backup content.Log, to stage.Target) error {
+	for _, name := range flags {
+		if !slices.Contains([]string{"replace", "keys", "json"}, name) {
+			return fmt.Errorf("restore: -%s is for an archive, and %s has a backup", name, backup.Path)
+		}
 	}
 	done, aside, err := transfer.PutBack(ctx, backup, to, out.progress)
 	if err != nil {

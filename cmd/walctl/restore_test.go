@@ -24,7 +24,7 @@ func TestRestoreAsksAboutTheSnapshotAlsoInADamagedArchive(t *testing.T) {
 	appendAll(t, l, "one")
 	a := must(archive.Start(l, archive.Dir(store), &archive.Options{Logger: slog.New(slog.DiscardHandler)}))
 	require.NoError(t, errors.Join(a.Snapshot(t.Context(), 1, strings.NewReader("state")), a.Close(t.Context()), l.Close()))
-	require.Contains(t, withStore(fsys, store, "restore -rehearse -time 2999-01-01T00:00Z STORE scratch"), "in the future")
+	require.Contains(t, withStore(fsys, store, "restore -rehearse -time 2999-01-01T00:00:00Z STORE scratch"), "in the future")
 	for _, name := range []string{"piece-000000000001", "HEAD"} {
 		require.NoError(t, os.Remove(filepath.Join(store, name)))
 		require.Contains(t, withStore(fsys, store, "restore -piece 2 STORE new"), "or -log-only\nexit 1")

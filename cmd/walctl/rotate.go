@@ -1,8 +1,9 @@
 package main
 
 import (
-	"flag"
 	"fmt"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/edit"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
@@ -19,7 +20,7 @@ A program that opens the log does the same. A program that has the log open can 
 Rotate itself: then this command fails.`,
 	examples: []example{{"walctl rotate /var/lib/db/wal", "ends the newest segment"}},
 	prints:   []any{rotatedLine{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
+	setup: func(t *tool, _ *cli.Command) action {
 		return func(args []string) (int, error) {
 			ended, err := edit.Rotate(t.dir(args[0]))
 			if err != nil {

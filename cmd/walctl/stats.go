@@ -2,12 +2,13 @@ package main
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"io"
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/census"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
@@ -47,9 +48,9 @@ If records are damaged or missing, stats counts the others. The exit code is the
 	},
 	keys:   keysForStreams,
 	prints: []any{statsLine{}, periodLine{}, setLine{}, streamLine{}, sizesLine{}, machineLine{}, isQueueLine{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
+	setup: func(t *tool, c *cli.Command) action {
 		var stream string
-		streamFlag(flags, &stream, "count only the stream with this `NAME`")
+		c.Flags = []cli.Flag{streamFlag(&stream, "count only the stream with this `NAME`")}
 		return func(args []string) (int, error) {
 			if stream != "" {
 				return runStreamStats(t.ctx, t.out, t.log(args[0]), stream)

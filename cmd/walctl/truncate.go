@@ -2,8 +2,9 @@ package main
 
 import (
 	"errors"
-	"flag"
 	"fmt"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/edit"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
@@ -36,16 +37,20 @@ adapters except for tidwall.`,
 	},
 	keys:   "learn whose log it is, if its meta is encrypted, with the keys in `FILE`",
 	prints: []any{truncatedLine{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
-		before := flags.Uint64("before", 0, "drop the records before record `LSN`")
-		after := flags.Uint64("after", 0, "drop the records after record `LSN`")
-		dry := flags.Bool("n", false, "change nothing; print what would be dropped")
+	setup: func(t *tool, c *cli.Command) action {
+		var before, after segment.LSN
+		var dry bool
+		c.Flags = []cli.Flag{
+			valueFlag("before", &before, parseUint, "drop the records before record `LSN`"),
+			valueFlag("after", &after, parseUint, "drop the records after record `LSN`"),
+			boolFlag("n", &dry, "change nothing; print what would be dropped"),
+		}
 		return func(args []string) (int, error) {
-			front := isGiven(flags, "before")
-			if front == isGiven(flags, "after") {
+			front := c.IsSet("before")
+			if front == c.IsSet("after") {
 				return exitError, errors.New("truncate: want either -before or -after")
 			}
-			what := edit.Truncation{LSN: segment.LSN(*before + *after), Front: front, DryRun: *dry}
+			what := edit.Truncation{LSN: before + after, Front: front, DryRun: dry}
 			done, err := edit.Truncate(t.ctx, t.log(args[0]), what)
 			if err != nil {
 				return exitError, err

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"flag"
+	"github.com/urfave/cli/v3"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/picture"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
@@ -61,10 +61,11 @@ corrupt.`,
 	},
 	keys:   keysForStreams,
 	prints: []any{verdictLine{}, damageLine{}, degradedLine{}, costLine{}, noteLine{}, choiceLine{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
-		expect := flags.Uint64("expect", 0, "an `LSN` that was durable; a log that ends before it is corrupt")
+	setup: func(t *tool, c *cli.Command) action {
+		var expect segment.LSN
+		c.Flags = []cli.Flag{valueFlag("expect", &expect, parseUint, "an `LSN` that was durable; a log that ends before it is corrupt")}
 		return func(args []string) (int, error) {
-			v, err := verify.Run(t.ctx, t.log(args[0]), verify.Options{Expect: segment.LSN(*expect), Progress: t.out.progress})
+			v, err := verify.Run(t.ctx, t.log(args[0]), verify.Options{Expect: expect, Progress: t.out.progress})
 			if err != nil {
 				return exitError, err
 			}

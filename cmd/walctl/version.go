@@ -2,9 +2,10 @@ package main
 
 import (
 	"cmp"
-	"flag"
 	"fmt"
 	"runtime/debug"
+
+	"github.com/urfave/cli/v3"
 )
 
 var versionCommand = command{
@@ -12,7 +13,7 @@ var versionCommand = command{
 	short:  "print the version of walctl and of the format",
 	long:   `Prints the version of the module that walctl was built from, and that of the format.`,
 	prints: []any{versionLine{}},
-	setup: func(t *tool, flags *flag.FlagSet) action {
+	setup: func(t *tool, _ *cli.Command) action {
 		return func([]string) (int, error) {
 			v := versionLine{Version: "(devel)", Format: 1}
 			if info, ok := debug.ReadBuildInfo(); ok {

@@ -12,7 +12,6 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stage"
 	"github.com/tidemark/tidemark/internal/format/kind"
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
@@ -53,8 +52,8 @@ func Restore(ctx context.Context, where string, log content.Log, o RestoreOption
 	if err != nil {
 		return done, err
 	}
-	if warning := human.FutureWarning(o.Archive.Time); warning != "" {
-		o.Warn("restore: warning: %s", warning)
+	if ahead := time.Until(o.Archive.Time).Round(time.Second); ahead > 0 {
+		o.Warn("restore: warning: %s is %v in the future, so the restore leaves nothing out", o.Archive.Time.Format(time.RFC3339), ahead)
 	}
 	r := &restorer{ctx: ctx, log: log, opts: o}
 	if !o.Rehearse && o.Snapshot == "" && !o.LogOnly {

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/archive"
@@ -27,13 +26,15 @@ func OpenStore(ctx context.Context, fsys vfs.FS, where string) (archive.Store, e
 		return nil, errors.New("STORE has an @: put the credentials into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
 			"and write any other @ as %40")
 	case !strings.HasPrefix(strings.ToLower(where), "s3://"):
-		return nil, fmt.Errorf("STORE must be a directory or s3://BUCKET/PREFIX: %w", human.Local(where))
+		return nil, errors.New("STORE is another kind of URL, want a directory or s3://BUCKET/PREFIX")
 	}
 	return openBucket(ctx, where)
 }
 
-// isURL reports whether text looks like a URL, also one with a mistake, or like a path on another host.
-func isURL(text string) bool { return human.Local(text) != nil }
+// isURL reports whether text is a URL. s3:/bucket is one too, so that a typing error puts no archive on the local disk.
+func isURL(text string) bool {
+	return strings.Contains(text, "://") || strings.HasPrefix(strings.ToLower(text), "s3:")
+}
 
 // isWithin reports whether path is dir, or below it.
 func isWithin(fsys vfs.FS, path, dir string) bool {

@@ -3,13 +3,13 @@ package verify
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -142,13 +142,13 @@ func ParseLoss(text string) (string, error) {
 		if !found {
 			return "", fmt.Errorf("%.40q is no range of LSNs: want FIRST-LAST", part)
 		}
-		first, err := human.Uint(from, math.MaxUint64)
+		first, err := strconv.ParseUint(from, 10, 64)
 		last := uint64(recovery.Unknown)
 		if err == nil && to != "" {
-			last, err = human.Uint(to, math.MaxUint64)
+			last, err = strconv.ParseUint(to, 10, 64)
 		}
 		if err != nil {
-			return "", fmt.Errorf("%.40q is no range of LSNs: %w", part, err)
+			return "", fmt.Errorf("%.40q is no range of LSNs: %w, want decimal digits", part, errors.Unwrap(err))
 		}
 		if last < first {
 			return "", fmt.Errorf("%.40q is no range of LSNs: it ends before it begins", part)
