@@ -98,18 +98,8 @@ func (h *hookRunner) wait() {
 	}
 }
 
-func (h *hookRunner) recovered(r Report) {
-	if f := h.hooks.Recovered; f != nil {
-		h.call(func() { f(r) })
-	}
-}
-
-func (h *hookRunner) rotated(s *chain.Segment)  { h.segment(h.hooks.Rotated, s) }
-func (h *hookRunner) sealed(s *chain.Segment)   { h.segment(h.hooks.Sealed, s) }
-func (h *hookRunner) scrubbed(s *chain.Segment) { h.segment(h.hooks.Scrubbed, s) }
-
-func (h *hookRunner) segment(f func(SegmentInfo), s *chain.Segment) {
-	if f != nil {
+func (h *hookRunner) rotated(s *chain.Segment) {
+	if f := h.hooks.Rotated; f != nil {
 		info := infoOf(s)
 		h.call(func() { f(info) })
 	}
@@ -124,12 +114,6 @@ func (h *hookRunner) truncated(first, last LSN) {
 func (h *hookRunner) damaged(err error) {
 	if f := h.hooks.Damaged; f != nil {
 		h.report(func() { f(err) })
-	}
-}
-
-func (h *hookRunner) slowSync(took time.Duration) {
-	if f := h.hooks.SlowSync; f != nil {
-		h.call(func() { f(took) })
 	}
 }
 

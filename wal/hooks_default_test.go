@@ -29,7 +29,7 @@ func defaultLines(t *testing.T) *lines {
 func TestHealthyLogWithoutALoggerIsSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out, disk := defaultLines(t), memfs.NewCrash(512)
-		l := open(t, Options{FS: slow(disk, onSegments(vfs.Sync), 2*time.Second), SegmentSize: small, Direct: true}).fillSegments(3)
+		l := open(t, Options{FS: slow(disk, onSegments(vfs.Sync), 2*time.Second), SegmentSize: small}).fillSegments(3)
 		l.truncateFront(l.Segments()[1].First)
 		l.fill(3)
 		for _, image := range []*memfs.Mem{worst(disk.State()), disk.State().Image(disk.State().Newest())} {

@@ -24,9 +24,7 @@ import (
 func noted(lines *[]string) Hooks {
 	note := func(format string, args ...any) { *lines = append(*lines, fmt.Sprintf(format, args...)) }
 	return Hooks{
-		Recovered: func(r Report) { note("recovered %d to %d", r.First, r.Last) },
 		Rotated:   func(s SegmentInfo) { note("rotated %d from %d", s.ID, s.First) },
-		Sealed:    func(s SegmentInfo) { note("sealed %d from %d", s.ID, s.First) },
 		Truncated: func(first, last LSN) { note("truncated %d to %d", first, last) },
 		NoSpace:   func(err error) { note("no space") },
 		Failed:    func(err error) { note("failed") },
@@ -51,13 +49,13 @@ func TestHooksAreCalledInOrder(t *testing.T) {
 		l.fill(1).reopen()
 		step(func() {})
 		require.Equal(t, []string{
-			"recovered 1 to 0", "-",
+			"-",
 			"rotated 1 from 1", "-",
-			"rotated 2 from 4", "sealed 1 from 1", "-",
+			"rotated 2 from 4", "-",
 			"truncated 2 to 6", "-",
 			"rotated 3 from 5", "truncated 2 to 4", "-",
 			"rotated 4 from 50", "truncated 50 to 49", "-",
-			"recovered 50 to 50", "-",
+			"-",
 		}, lines)
 	})
 }
@@ -71,7 +69,7 @@ func TestHookOfNoSpaceAndOfFailure(t *testing.T) {
 		l.spaceLeft(-1)
 		l.fill(1)
 		synctest.Wait()
-		require.Equal(t, []string{"recovered 1 to 0", "rotated 1 from 1", "no space"}, lines[:3])
+		require.Equal(t, []string{"rotated 1 from 1", "no space"}, lines[:2])
 		require.Regexp(t, "^rotated .* from 2$", lines[3])
 
 		lines = nil
@@ -81,7 +79,7 @@ func TestHookOfNoSpaceAndOfFailure(t *testing.T) {
 		require.Error(t, second(k.Append(nil)))
 		require.Error(t, second(k.Append(nil)))
 		synctest.Wait()
-		require.Equal(t, []string{"recovered 1 to 0", "rotated 1 from 1", "failed"}, lines)
+		require.Equal(t, []string{"rotated 1 from 1", "failed"}, lines)
 	})
 }
 
@@ -125,13 +123,13 @@ func TestSlowHookDelaysNoCommit(t *testing.T) {
 			calls.Add(1)
 			now.Add(-1)
 		}
-		l := open(t, Options{SegmentSize: small, Hooks: Hooks{Rotated: slow, Sealed: slow}})
+		l := open(t, Options{SegmentSize: small, Hooks: Hooks{Rotated: slow}})
 		began := time.Now()
 		l.fillSegments(5)
 		require.Equal(t, began, time.Now())
 		require.Zero(t, calls.Load())
 		l.close() // waits for the hooks
-		require.EqualValues(t, 5+4, calls.Load())
+		require.EqualValues(t, 5, calls.Load())
 	})
 }
 
@@ -273,44 +271,35 @@ func TestFailingOpenWaitsForNoHook(t *testing.T) {
 	})
 }
 
-func TestSlowSyncIsLoggedAndHooked(t *testing.T) {
+func TestSlowSyncIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out lines
-		var hooked []time.Duration
 		l := open(t, Options{
 			FS:       slow(memfs.NewMem(), on(vfs.Sync), 200*time.Millisecond),
 			SlowSync: 150 * time.Millisecond,
 			Logger:   out.logger(),
-			Hooks:    Hooks{SlowSync: func(took time.Duration) { hooked = append(hooked, took) }},
 		})
-		synctest.Wait() // the hooks and the handler have been called
+		synctest.Wait() // the handler has been called
 		require.NotContains(t, out.String(), "slow sync")
 		l.append("x")
 		synctest.Wait()
-		require.Equal(t, []time.Duration{200 * time.Millisecond}, hooked)
 		require.Contains(t, out.String(), "level=WARN msg=\"wal: slow sync\"")
 		require.Contains(t, out.String(), "took=200ms")
 	})
 }
 
-// TestSlowSyncIsOneThatTakesLonger: syncs take as long as Options.SlowSync, and
-// longer. The hook is slow itself, and delays nothing.
 func TestSlowSyncIsOneThatTakesLonger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var slow []time.Duration
-		l := openClocked(t, Options{SlowSync: 50 * time.Millisecond, Hooks: Hooks{SlowSync: func(took time.Duration) {
-			slow = append(slow, took)
-			pass(time.Minute)
-		}}})
-		began := time.Now()
+		var out lines
+		l := openClocked(t, Options{SlowSync: 50 * time.Millisecond, Logger: out.logger()})
 		for _, took := range []time.Duration{50, 51, 1, 70} {
 			l.slow(took * time.Millisecond)
 			l.append("x")
 		}
-		require.Equal(t, 172*time.Millisecond, time.Since(began))
 		l.slow(0)
-		require.NoError(t, l.Close()) // waits for the hooks
-		require.Equal(t, []time.Duration{51 * time.Millisecond, 70 * time.Millisecond}, slow)
-		require.Equal(t, 51*time.Millisecond+2*time.Minute, time.Since(began)-50*time.Millisecond)
+		require.NoError(t, l.Close()) // waits for the handler
+		require.Len(t, out.with("slow sync"), 2)
+		require.Len(t, out.with("slow sync", "took=51ms"), 1)
+		require.Len(t, out.with("slow sync", "took=70ms"), 1)
 	})
 }

@@ -182,7 +182,7 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	l.lock = lock
 	l.tail = tail.New(tail.Config{Dir: lock, Path: dir, Relaxed: relaxed, SlowSync: o.SlowSync, Logger: l.logger,
 		Early: o.KeepReady, Codec: l.codec,
-		Events: tail.Events{Rotated: l.hooks.rotated, Sealed: l.hooks.sealed, Truncated: l.hooks.truncated, SlowSync: l.hooks.slowSync}},
+		Events: tail.Events{Rotated: l.hooks.rotated, Truncated: l.hooks.truncated}},
 		l.chain, next, plan, front, file)
 	if err := l.tail.Resume(plan); err != nil {
 		if l.tail.Failed() != nil {
@@ -210,11 +210,9 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	}
 	logRecovery(l.logger, plan)
 	l.mendDamage(o, plan)
-	l.hooks.recovered(l.report)
 	l.scrub = &scrubber{rate: o.ScrubRate}
 	l.scrub.start(l)
 	l.logger.Info("wal: open", "dir", dir, "first", l.report.First, "last", l.report.Last, "tail", l.report.Tail.String())
-	l.warnOfDirect(dir, o)
 	return l, nil
 }
 

@@ -78,8 +78,6 @@ func TestLogGoesOnAfterWhatTheEngineHas(t *testing.T) {
 			l.setMeta("stays")
 			l.close()
 			l.opts.CoveredLSN = c.covered
-			var told Report
-			l.opts.Hooks.Recovered = func(r Report) { told = r }
 			l.openAgain()
 			first, last := l.Bounds()
 			require.Equal(t, [2]LSN{c.first, c.last}, [2]LSN{first, last})
@@ -96,7 +94,6 @@ func TestLogGoesOnAfterWhatTheEngineHas(t *testing.T) {
 			l.append("new")
 			require.Equal(t, c.last+1, l.LastLSN())
 			l.close()
-			require.Equal(t, r, told)
 			l.openAgain()
 			require.Equal(t, c.last+1, l.LastLSN())
 		})

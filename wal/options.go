@@ -133,8 +133,7 @@ type Options struct {
 	// sync. If a caller waits for any append, that sync covers all earlier ones too.
 	SyncEvery time.Duration
 
-	// SlowSync is the duration above which the log reports a finished sync to Hooks.SlowSync and
-	// to Logger. The default is 1 s.
+	// SlowSync is the duration above which the log reports a finished sync to Logger. The default is 1 s.
 	SlowSync time.Duration
 
 	// ScrubRate makes the log verify its files in the background, at up to so many bytes a second.
@@ -297,13 +296,6 @@ type Options struct {
 	// Name names the log in the lines for Logger. The default is its directory.
 	Name string
 
-	// Direct allows writes past the page cache. The log makes none, and says so in a line for Logger.
-	// Appends are as durable as without Direct.
-	//
-	// Deprecated: Leave it out. For the fastest syncs call [Log.TruncateFront] as the log grows, so
-	// that it reuses its files.
-	Direct bool
-
 	grants // for the owners in package kind
 
 	// For tests.
@@ -323,15 +315,11 @@ type Options struct {
 // Damaged and warnings. The log drops further calls, except for Failed, and counts them in
 // Stats.DroppedCalls.
 type Hooks struct {
-	Recovered func(Report)             // once, after Open
-	Rotated   func(SegmentInfo)        // a new segment is active
-	Sealed    func(SegmentInfo)        // a segment was sealed
-	Truncated func(first, last LSN)    // a truncation has changed FirstLSN or LastLSN to these
-	SlowSync  func(took time.Duration) // a sync took longer than Options.SlowSync
-	NoSpace   func(err error)          // the log ran out of space: appends fail with [ErrNoSpace]
-	Failed    func(err error)          // the log takes no more appends until it is opened again
-	Scrubbed  func(SegmentInfo)        // the scrub has verified a segment
-	Damaged   func(err error)          // the scrub has found a [CorruptError], or could not read a file
+	Rotated   func(SegmentInfo)     // a new segment is active
+	Truncated func(first, last LSN) // a truncation has changed FirstLSN or LastLSN to these
+	NoSpace   func(err error)       // the log ran out of space: appends fail with [ErrNoSpace]
+	Failed    func(err error)       // the log takes no more appends until it is opened again
+	Damaged   func(err error)       // the scrub has found a [CorruptError], or could not read a file
 
 	// Stuck is called once for each write or sync that has run for Options.StuckAfter, while it
 	// still runs. A raft leader should then resign. Stats.SyncAge says whether it still hangs.

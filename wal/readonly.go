@@ -24,7 +24,6 @@ func openReadOnly(dir string, o Options) (*Log, error) {
 	}
 	l.note(plan)
 	logDamage(l.logger, plan.Report)
-	l.hooks.recovered(l.report)
 	return l, nil
 }
 

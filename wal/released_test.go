@@ -28,7 +28,7 @@ var releasedLogs = []struct {
 	{"883a03d-closed", 1, 125, "4d1bd5a34ef01e42f326374dcb2957edf8b25872019037e2015eabd2f90e7714"},
 	{"883a03d-truncated", 45, 125, "aaa76acf7ec5f5fbac40dbfd367db378f8a52ed243e41ec7eb5ad84ce6682ff7"},
 	{"883a03d-killed", 45, 125, "df201d1f666c634cfaf26a793c403fb0c7d2e5d5f76e02645c26afa2e5bd1927"},
-	{"883a03d-direct", 1, 125, "50061987c7d9668a243fa27e30fd8677fdbb8ee005c8badabb32ea438d9527cf"}, // with Options.Direct; killed
+	{"883a03d-direct", 1, 125, "50061987c7d9668a243fa27e30fd8677fdbb8ee005c8badabb32ea438d9527cf"}, // written past the page cache; killed
 	{"883a03d-reset", 1001, 1025, "64627f03c9e6b75e97b46ebc6aeb518307c474348e47c3276574d15964957dc9"},
 	{"2797597-closed", 45, 125, "16d1ab1bf5c54a8d0dbff706c55ffa0886a7eb3593de718ae63131848bf77af7"},
 	{"2797597-killed", 45, 125, "2f142f35179c5f3772b8e56ce8c01745c60a008f28210d55ebf3157fc66c3ae3"},

@@ -92,9 +92,7 @@ func (s *scrubber) pass(l *Log) bool {
 		switch {
 		case errors.Is(err, errEnded):
 			return false
-		case err == nil:
-			l.hooks.scrubbed(e)
-		case s.stands(*l.chain.List(), list[at:min(at+2, len(list))], end): // no truncation explains the error
+		case err != nil && s.stands(*l.chain.List(), list[at:min(at+2, len(list))], end): // no truncation explains the error
 			s.found(l, e.Path, err)
 		}
 	}

@@ -20,8 +20,7 @@ import (
 // bytes a second, and has the hooks of the scrub noted in seen.
 func scrubbed(t *testing.T, fsys FS, segments int, rate int64, seen *sights) *testLog {
 	opts := Options{FS: fsys, SegmentSize: small, ScrubRate: rate, Hooks: Hooks{
-		Scrubbed: func(s SegmentInfo) { seen.sound = append(seen.sound, s.ID) },
-		Damaged:  func(err error) { seen.errs = append(seen.errs, err) },
+		Damaged: func(err error) { seen.errs = append(seen.errs, err) },
 	}}
 	quiet := opts
 	quiet.ScrubRate = 0
@@ -38,8 +37,7 @@ func passes(d time.Duration) {
 
 // sights are what the hooks of a scrub were called with.
 type sights struct {
-	sound []uint64
-	errs  []error
+	errs []error
 }
 
 // TestScrubFindsRot in the pass that follows. The scrub names it and goes on, and so does
@@ -49,13 +47,12 @@ func TestScrubFindsRot(t *testing.T) {
 		var seen sights
 		l := scrubbed(t, NewMemFS(), 4, 1<<20, &seen).reopen()
 		passes(time.Minute)
-		require.Equal(t, []uint64{1, 2, 3, 4}, seen.sound, "no run appends to the last one again")
+		require.EqualValues(t, 1, l.Stats().Passes)
 		require.Empty(t, seen.errs)
 
 		lsn := l.Segments()[1].First + 5
 		rot(t, l.fs, segment2, l.want[lsn])
 		passes(time.Hour)
-		require.Equal(t, []uint64{1, 2, 3, 4, 1, 3, 4}, seen.sound)
 		require.Len(t, seen.errs, 1)
 		at := damageOf(t, seen.errs[0])
 		require.ErrorIs(t, at, ErrCorrupt)
@@ -66,6 +63,20 @@ func TestScrubFindsRot(t *testing.T) {
 		require.NoError(t, l.Err())
 		passes(time.Hour)
 		require.Len(t, seen.errs, 2, "the next pass says it again")
+	})
+}
+
+// No run appends to the last segment of an earlier run, so the scrub verifies that too.
+func TestScrubGoesOnAfterDamageUpToTheLastSegment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var seen sights
+		l := scrubbed(t, NewMemFS(), 4, 1<<20, &seen).reopen()
+		passes(time.Minute)
+		for _, s := range l.Segments() {
+			rot(t, l.fs, s.Path, l.want[s.First])
+		}
+		passes(time.Hour)
+		require.Len(t, seen.errs, 4)
 	})
 }
 
@@ -261,7 +272,7 @@ func TestScrubTellsAnErrorOfReadingFromDamage(t *testing.T) {
 		faulty.Set(memfs.Fault{Sticky: true, Err: syscall.EIO, Match: onFile(vfs.ReadAt, segment2)})
 		l.reopen()
 		passes(time.Minute)
-		require.Equal(t, []uint64{1, 3, 4}, seen.sound)
+		require.EqualValues(t, 1, l.Stats().Passes)
 		require.Zero(t, l.Stats().Damaged)
 		require.Len(t, seen.errs, 1)
 		for _, err := range seen.errs {
@@ -293,7 +304,7 @@ func TestScrubTakesNoTruncationForDamage(t *testing.T) {
 				l.fillSegments(3)
 			}
 			require.Empty(t, seen.errs, "seed %d", seed)
-			require.NotEmpty(t, seen.sound)
+			require.NotZero(t, l.Stats().Scrubbed)
 			l.close()
 		}
 	})

@@ -146,14 +146,14 @@ func TestSegmentThatIsGoneIsNotSealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate(memfs.NewMem())
 		var out lines
-		var sealed []LSN
-		l := open(t, Options{FS: g, Logger: out.logger(), Hooks: Hooks{Sealed: func(s SegmentInfo) { sealed = append(sealed, s.First) }}}).fill(1)
+		l := open(t, Options{FS: g, Logger: out.logger()}).fill(1)
 		g.shut(t, onFile(vfs.WriteAt, segment1), nil) // its seal
 		l.moreSegments(3)
 		require.NoError(t, l.TruncateBack(1))
 		g.open()
+		synctest.Wait()
+		require.True(t, l.Segments()[0].Sealed)
 		l.close()
-		require.Equal(t, []LSN{1}, sealed)
 		require.NotContains(t, out.String(), "WARN")
 	})
 }

@@ -49,12 +49,6 @@ type Stats struct {
 	// began to wait until the log has told the outcome to all. It leaves out failed commits, and
 	// those that nobody waited for. Under SyncAlways it has only commits with a sync.
 	CommitTime Histogram
-
-	// Direct counts the syncs that were one call with a write past the page cache. It is 0, since
-	// the log makes no such write.
-	//
-	// Deprecated: Use Syncs.
-	Direct uint64
 }
 
 type statistics struct {

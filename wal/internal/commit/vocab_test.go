@@ -39,7 +39,7 @@ func open(t *testing.T, fsys vfs.FS, relaxed bool) *Line {
 	ch.Show(nil, plan, nil)
 	s := supply.New(supply.Config{Dir: dir, Path: "log", NextID: 1, Most: 1 << 20, Always: !relaxed, Logger: logger})
 	w := tail.New(tail.Config{Dir: dir, Path: "log", Relaxed: relaxed, SlowSync: time.Hour, Logger: logger,
-		Events: tail.Events{Rotated: func(*chain.Segment) {}, Sealed: func(*chain.Segment) {}, Truncated: func(_, _ LSN) {}}},
+		Events: tail.Events{Rotated: func(*chain.Segment) {}, Truncated: func(_, _ LSN) {}}},
 		ch, s, plan, front, file)
 	l := New(Config{Relaxed: relaxed, SyncAfter: 10 * time.Millisecond, Logger: logger, Path: "log",
 		Events: Events{Turn: func(tail.Counts, time.Duration) {}}}, ch, w)

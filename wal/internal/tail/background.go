@@ -55,7 +55,6 @@ func (t *Tail) sealOrTrim(r retired) error {
 	err := r.writer.Seal(r.next, time.Now().UnixNano())
 	if err == nil {
 		r.segment.Sealed.Store(true)
-		t.Events.Sealed(r.segment)
 	}
 	return err
 }

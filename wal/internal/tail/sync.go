@@ -129,7 +129,6 @@ func (t *Tail) tookSync(f fileSync) {
 	t.counts.Syncs = append(t.counts.Syncs, f.took)
 	if f.took > t.SlowSync {
 		t.Logger.WarnContext(warnings.Harmless, "wal: slow sync", "took", f.took, "path", f.writer.Path())
-		t.Events.SlowSync(f.took)
 	}
 }
 

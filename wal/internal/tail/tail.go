@@ -31,9 +31,7 @@ type Config struct {
 // Events has functions that the leader and the background jobs call. They must not block.
 type Events struct {
 	Rotated   func(*chain.Segment)
-	Sealed    func(*chain.Segment)
 	Truncated func(first, last LSN)
-	SlowSync  func(time.Duration)
 }
 
 // Tail writes the newest segment of a log, and begins the next one when it is full. Only the
