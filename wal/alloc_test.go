@@ -6,6 +6,7 @@
 package wal
 
 import (
+	"context"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -97,7 +98,7 @@ func TestNothingIsAllocated(t *testing.T) {
 		})
 		requireNoAllocs(t, func() {
 			var head [8]byte
-			p, err := l.AppendParts(0, head[:], data)
+			p, err := l.AppendContext(context.Background(), 0, head[:], data)
 			if err == nil {
 				err = p.Wait(ctx)
 			}

@@ -76,10 +76,7 @@ func firstOf(p commit.Place, err error) (LSN, error) {
 // The errors are those of [Log.Append], except for ErrUnknownOutcome, which Wait returns. If the log
 // loses the record, for example on a full disk, it refuses appends until a Wait or a Sync has returned that error.
 func (l *Log) AppendAsync(data []byte) (Pending, error) {
-	if err := l.mayAppend(len(data)); err != nil {
-		return Pending{}, err
-	}
-	return l.pending(l.put(context.Background(), commit.Entry{Data: data}, async))
+	return l.AppendContext(context.Background(), 0, data)
 }
 
 func (l *Log) mayAppend(size int) error {
@@ -99,33 +96,21 @@ func (l *Log) AppendAt(lsn LSN, data []byte) (Pending, error) {
 	if lsn == 0 {
 		return Pending{}, errors.New("wal: AppendAt LSN 0, want 1 or higher")
 	}
-	if err := l.mayAppend(len(data)); err != nil {
-		return Pending{}, err
-	}
-	return l.pending(l.put(context.Background(), commit.Entry{Data: data, First: lsn}, async))
+	return l.AppendContext(context.Background(), lsn, data)
 }
 
-// AppendContext is [Log.AppendAt] with a context. If lsn is 0, the record may get any LSN.
+// AppendContext is [Log.AppendAt] with a context. If lsn is 0, the record may get any LSN. The record is
+// the concatenation of parts, so a header needs no copy of the data that follows it.
 //
 // If ctx has ended, or ends while the append waits for room in the buffer or for space on the disk,
 // AppendContext returns the error of ctx. The record is then certainly not in the log. Once
 // AppendContext has returned nil, ctx has no effect on the append.
-func (l *Log) AppendContext(ctx context.Context, lsn LSN, data []byte) (Pending, error) {
-	if err := cmp.Or(l.mayAppend(len(data)), ctx.Err()); err != nil {
-		return Pending{}, err
-	}
-	return l.pending(l.put(ctx, commit.Entry{Data: data, First: lsn}, async))
-}
-
-// AppendParts is [Log.AppendAt] for one record that is the concatenation of parts. It saves the
-// caller a copy, for example to put a header before the data. If lsn is 0, the record may get any
-// LSN.
-func (l *Log) AppendParts(lsn LSN, parts ...[]byte) (Pending, error) {
+func (l *Log) AppendContext(ctx context.Context, lsn LSN, parts ...[]byte) (Pending, error) {
 	e := commit.Entry{Parts: parts, First: lsn}
-	if err := l.mayAppend(e.Len()); err != nil {
+	if err := cmp.Or(l.mayAppend(e.Len()), ctx.Err()); err != nil {
 		return Pending{}, err
 	}
-	return l.pending(l.put(context.Background(), e, async))
+	return l.pending(l.put(ctx, e, async))
 }
 
 // AppendBatch appends the batch in one step and returns the LSN of its first record. For a
@@ -148,10 +133,7 @@ func (l *Log) AppendBatch(b *Batch) (first LSN, err error) {
 // end. If that record is not visible yet, it waits until the record is durable. If another
 // truncation is about to drop that record, it waits until that one has succeeded or failed.
 func (l *Log) AppendBatchAsync(b *Batch) (Pending, error) {
-	if err := l.mayAppendBatch(b); err != nil {
-		return Pending{}, err
-	}
-	return l.pending(l.put(context.Background(), commit.Entry{Batch: &b.batch.Batch, First: b.first}, async))
+	return l.AppendBatchContext(context.Background(), b)
 }
 
 // AppendBatchContext is [Log.AppendBatchAsync] with a context, which works as in [Log.AppendContext].

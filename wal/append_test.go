@@ -18,7 +18,7 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/commit"
 )
 
-func TestAppendPartsAppendsOneRecord(t *testing.T) {
+func TestAppendContextJoinsItsParts(t *testing.T) {
 	l := open(t, Options{MaxRecordSize: 12})
 	for _, c := range []struct {
 		lsn   LSN
@@ -29,7 +29,7 @@ func TestAppendPartsAppendsOneRecord(t *testing.T) {
 		{0, [][]byte{[]byte("any")}, "any"},
 		{3, nil, ""},
 	} {
-		p, err := l.AppendParts(c.lsn, c.parts...)
+		p, err := l.AppendContext(t.Context(), c.lsn, c.parts...)
 		require.NoError(t, err)
 		for _, part := range c.parts {
 			clear(part)
@@ -37,9 +37,9 @@ func TestAppendPartsAppendsOneRecord(t *testing.T) {
 		require.NoError(t, p.Wait(ctx))
 		require.Equal(t, c.want, string(first(l.Read(p.First, nil))))
 	}
-	require.Equal(t, &ConflictError{Want: 3, Next: 4}, second(l.AppendParts(3, []byte("late"))))
-	failsWith(t, second(l.AppendParts(0, make([]byte, 7), make([]byte, 6))), ErrTooLarge, "13 bytes")
-	require.ErrorIs(t, second(l.view().AppendParts(0)), ErrReadOnly)
+	require.Equal(t, &ConflictError{Want: 3, Next: 4}, second(l.AppendContext(t.Context(), 3, []byte("late"))))
+	failsWith(t, second(l.AppendContext(t.Context(), 0, make([]byte, 7), make([]byte, 6))), ErrTooLarge, "13 bytes")
+	require.ErrorIs(t, second(l.view().AppendContext(t.Context(), 0)), ErrReadOnly)
 	require.Equal(t, LSN(3), l.reopen().LastLSN())
 }
 

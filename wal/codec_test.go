@@ -95,7 +95,7 @@ func TestEveryWayToAppendIsEncoded(t *testing.T) {
 		long := strings.Repeat("y", 300)
 		l.append("", long).async(long + "a")
 		require.NoError(t, second(l.AppendAt(4, []byte(long+"b"))))
-		require.NoError(t, second(l.AppendParts(0, []byte(long), nil, []byte("c"))))
+		require.NoError(t, second(l.AppendContext(t.Context(), 0, []byte(long), nil, []byte("c"))))
 		b := newBatch(long + "d")
 		copy(b.Extend(301), long+"e")
 		b.SetMeta([]byte("meta"))

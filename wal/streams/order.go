@@ -165,8 +165,8 @@ const applyEvery = 64 << 10
 
 // appendTo appends d to the log, at position pos.
 func (d *draft) appendTo(ctx context.Context, log *wal.Log, pos LSN) (wal.Pending, error) {
-	if len(d.ops) == 1 && !d.kept && d.root == nil && ctx.Done() == nil {
-		return log.AppendParts(pos, d.ops[0].AppendHeader(d.header[:0]), d.ops[0].Body)
+	if len(d.ops) == 1 && !d.kept && d.root == nil {
+		return log.AppendContext(ctx, pos, d.ops[0].AppendHeader(d.header[:0]), d.ops[0].Body)
 	}
 	b := &d.batch
 	b.Reset()

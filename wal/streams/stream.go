@@ -3,6 +3,7 @@ package streams
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/format/machinefmt"
@@ -118,9 +119,12 @@ func (st *Stream) AppendAt(lsn LSN, data []byte) (Pending, error) {
 
 // AppendContext is [Stream.AppendAt] with a context. If lsn is 0, the record may get any LSN. If ctx has
 // ended, or ends while the append waits, the error is that of ctx. The record is then certainly not in
-// the stream: see [wal.Log.AppendContext].
-func (st *Stream) AppendContext(ctx context.Context, lsn LSN, data []byte) (Pending, error) {
-	return st.append(ctx, lsn, data, async)
+// the stream: see [wal.Log.AppendContext]. The record is the concatenation of parts.
+func (st *Stream) AppendContext(ctx context.Context, lsn LSN, parts ...[]byte) (Pending, error) {
+	if len(parts) == 1 {
+		return st.append(ctx, lsn, parts[0], async)
+	}
+	return st.append(ctx, lsn, slices.Concat(parts...), async)
 }
 
 func (st *Stream) append(ctx context.Context, want LSN, data []byte, by sender) (Pending, error) {

@@ -20,7 +20,7 @@ func (d *Disk) Create(name string) (files.File, error) {
 }
 
 // Open works like os.Open. The file is open for reading only. Open also opens a directory, for
-// Sync, Stat and Close. Such a File knows the directory by its path: do not rename the directory
+// Sync, Stat and Close. Such a file knows the directory by its path: do not rename the directory
 // meanwhile.
 func (d *Disk) Open(name string) (files.File, error) {
 	return d.OpenFile(name, syscall.O_RDONLY, 0)

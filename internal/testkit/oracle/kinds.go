@@ -17,7 +17,7 @@ const (
 	Append           Kind = "Append"
 	AppendAsync      Kind = "AppendAsync"
 	AppendAt         Kind = "AppendAt"
-	AppendParts      Kind = "AppendParts"
+	AppendContext    Kind = "AppendContext"
 	AppendBatch      Kind = "AppendBatch"
 	AppendBatchAsync Kind = "AppendBatchAsync"
 	SetMeta          Kind = "SetMeta"
@@ -57,9 +57,9 @@ var definitions = []definition{
 	{kind: AppendAt, returns: whenAccepted, draw: drawNextRecord, call: func(l *wal.Log, o Op) (wal.Pending, error) {
 		return l.AppendAt(o.First, []byte(o.Data[0]))
 	}},
-	{kind: AppendParts, returns: whenAccepted, draw: drawNextRecord, call: func(l *wal.Log, o Op) (wal.Pending, error) {
+	{kind: AppendContext, returns: whenAccepted, draw: drawNextRecord, call: func(l *wal.Log, o Op) (wal.Pending, error) {
 		record := []byte(o.Data[0])
-		return l.AppendParts(o.First, record[:len(record)/3], nil, record[len(record)/3:])
+		return l.AppendContext(context.Background(), o.First, record[:len(record)/3], nil, record[len(record)/3:])
 	}},
 	{kind: AppendBatch, returns: byPolicy, draw: drawRecords, call: appendBatch},
 	{kind: AppendBatchAsync, returns: whenAccepted, draw: drawReplacement, call: func(l *wal.Log, o Op) (wal.Pending, error) {

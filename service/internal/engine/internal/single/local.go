@@ -144,7 +144,7 @@ func (p *local) Write(f *partition.Proposal, e entry.Entry, lsn wal.LSN) (err er
 func (p *local) appendAt(lsn wal.LSN, e entry.Entry) (wal.Pending, error) {
 	if lsn > 1 || p.WAL().Meta() != nil {
 		p.header = entry.Entry{Header: e.Header}.Append(p.header[:0])
-		return p.WAL().AppendParts(lsn, p.header, e.Payload)
+		return p.WAL().AppendContext(context.Background(), lsn, p.header, e.Payload)
 	}
 	var b wal.Batch
 	e.Append(b.Extend(e.Size())[:0])
