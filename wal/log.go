@@ -36,8 +36,9 @@ type Record struct {
 
 // Under these names the public types embed what only this module may use: see package owner.
 type (
-	handle = owner.Handle
-	grants = owner.Grants
+	handle   = owner.Handle
+	grants   = owner.Grants
+	headroom = owner.Headroom
 )
 
 // Log is an open log. Its methods are safe for concurrent use.

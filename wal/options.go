@@ -253,10 +253,6 @@ type Options struct {
 	// KeepFree. It has no effect on a system that does not report its free space.
 	KeepFree int64
 
-	// Headroom is the number of bytes on the disk that the log does not reserve in advance. The
-	// default is 0. Records may still take them, in segments of 1/1024 of the free space.
-	Headroom int64
-
 	// IndexMemory is the most bytes that the indexes of older segments take in memory. The default is 64 MiB, which covers
 	// 32 GiB of records. The log reads other indexes again when it needs them, so readers that go in order need little.
 	IndexMemory int64
@@ -296,7 +292,8 @@ type Options struct {
 	// Name names the log in the lines for Logger. The default is its directory.
 	Name string
 
-	grants // for the owners in package kind
+	grants   // for the owners in package kind
+	headroom // for the server
 
 	// For tests.
 	gatherOff    bool           // committers do not wait for one another
@@ -367,7 +364,7 @@ func (c *Options) limits() intake.Limits {
 }
 
 func (c *Options) space() supply.Space {
-	return supply.Space{First: c.FirstSegmentSize, GrowTo: min(c.GrowTo, c.SegmentSize), KeepFree: c.KeepFree, Headroom: c.Headroom, NoZeros: c.NoZeros}
+	return supply.Space{First: c.FirstSegmentSize, GrowTo: min(c.GrowTo, c.SegmentSize), KeepFree: c.KeepFree, Headroom: owner.HeadroomOf(c), NoZeros: c.NoZeros}
 }
 
 // checkSizes returns an error that names the first size that is out of range.
@@ -385,8 +382,6 @@ func (c *Options) checkSizes() error {
 		return fmt.Errorf("wal: Options.KeepFree is %d, want 0 or more bytes", c.KeepFree)
 	case c.IndexMemory < 0:
 		return fmt.Errorf("wal: Options.IndexMemory is %d, want 0 or more bytes", c.IndexMemory)
-	case c.Headroom < 0:
-		return fmt.Errorf("wal: Options.Headroom is %d, want 0 or more bytes", c.Headroom)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal/internal/supply"
@@ -275,17 +276,18 @@ func TestKeepFreeAsksTheRealDisk(t *testing.T) {
 
 func TestOnlyRecordsTakeTheHeadroom(t *testing.T) {
 	kindsOfLog(t, 16*mib, func(t *testing.T, disk *memfs.Mem, o Options) {
-		o.Headroom = 4 * mib
+		const headroom = 4 * mib
+		owner.SetHeadroom(&o, headroom)
 		var logs []*testLog
 		for i := range 20 {
 			logs = append(logs, openAt(t, fmt.Sprint("log", i), o))
 		}
-		for freeOn(t, disk) > o.Headroom {
+		for freeOn(t, disk) > headroom {
 			logs[0].write(16 * kib)
 			logs = append(logs[1:], logs[0])
 		}
 		before := freeOn(t, disk)
-		require.Greater(t, before, o.Headroom-64*kib, "free bytes")
+		require.Greater(t, before, int64(headroom-64*kib), "free bytes")
 
 		late := openAt(t, "late", o)
 		late.write(mib)

@@ -74,7 +74,7 @@ func (s *Supply) aboveHeadroom() int64 {
 }
 
 // errHeadroom says that a segment is not made ahead. The append that needs it makes it.
-var errHeadroom = &NotReadyError{fmt.Errorf("only Options.Headroom is left: %w", syscall.ENOSPC)}
+var errHeadroom = &NotReadyError{fmt.Errorf("only the headroom is left: %w", syscall.ENOSPC)}
 
 // Wrote notes a group of size bytes with added records, after which the log has that many records.
 // Only the leader may call it.

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
+	"github.com/tidemark/tidemark/internal/owner"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
 	"github.com/tidemark/tidemark/service/internal/entry"
@@ -42,10 +43,12 @@ func (d *Dir) metaOptions() wal.Options {
 
 func (d *Dir) partitionOptions(at Location, config *pb.LogConfig) wal.Options {
 	g, _ := d.Space.Gauge()
-	return wal.Options{
+	o := wal.Options{
 		FS: d.logFS(), SegmentSize: d.Space.segmentSize(config), FirstSegmentSize: wal.MinSegmentSize, GrowTo: growTo,
-		MaxRecordSize: maxEntry, Headroom: g.Reserve + g.Margin, Codec: d.Codec, Logger: d.Logger, Name: at.Name,
+		MaxRecordSize: maxEntry, Codec: d.Codec, Logger: d.Logger, Name: at.Name,
 	}
+	owner.SetHeadroom(&o, g.Reserve+g.Margin)
+	return o
 }
 
 // CreatePartition makes the write-ahead log of a single server's partition that is new or
