@@ -70,7 +70,7 @@ func TestHookOfNoSpaceAndOfFailure(t *testing.T) {
 		l.fill(1)
 		synctest.Wait()
 		require.Equal(t, []string{"rotated 1 from 1", "no space"}, lines[:2])
-		require.Regexp(t, "^rotated .* from 2$", lines[3])
+		require.Regexp(t, "^rotated .* from 2$", lines[2])
 
 		lines = nil
 		k, f := faultyLog(t, Options{Hooks: noted(&lines)})

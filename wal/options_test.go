@@ -57,3 +57,16 @@ func TestSpaceOptionsAreChecked(t *testing.T) {
 		require.ErrorContains(t, second(Open("log", &o)), words)
 	}
 }
+
+func TestIndexMemoryLimitsTheIndexesOfOlderSegments(t *testing.T) {
+	indexBytes := func(most int64) int64 {
+		l := open(t, Options{SegmentSize: small, IndexMemory: most}).fillSegments(40).reopen()
+		for _, s := range l.Segments() {
+			require.NoError(t, second(l.Read(s.First, nil)))
+		}
+		return l.chain.Indexes.Bytes()
+	}
+	unlimited := indexBytes(0)
+	require.Positive(t, unlimited)
+	require.LessOrEqual(t, indexBytes(unlimited/4), unlimited/4)
+}

@@ -46,11 +46,7 @@ func (l *Log) TruncateFront(first LSN) error {
 	if err := l.refusal(); err != nil {
 		return err
 	}
-	err := l.line.TruncateFront(first)
-	if err == nil {
-		l.holds.Truncated(first)
-	}
-	return err
+	return inner.Of(l).TruncateFront(first)
 }
 
 // Reclaim gives back the space that no record needs, and drops no record. It writes nothing if there is no such space,

@@ -4,6 +4,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 const (
@@ -35,11 +37,11 @@ func (q *Queue) saveInBackground(w *warner) {
 		if !q.sleep(q.opts.SyncEvery) || q.inner.Ended() != nil {
 			return
 		}
-		rotation := int64(noRotation)
-		if !woken && last == q.log.LastLSN() { // the queue is idle
-			rotation = worthRotation
+		load := inner.Busy
+		if !woken && last == q.log.LastLSN() {
+			load = inner.Idle
 		}
-		done, err := q.tend(rotation)
+		done, err := q.tend(load)
 		warned := w.warn(q.dropped(), err)
 		retry = nil
 		if !done || !warned {
@@ -49,15 +51,15 @@ func (q *Queue) saveInBackground(w *warner) {
 }
 
 // tend is one round of the background. done is false if work is left, although nothing may change.
-func (q *Queue) tend(rotation int64) (done bool, err error) {
+func (q *Queue) tend(load inner.Load) (done bool, err error) {
 	q.saving.Lock()
 	defer q.saving.Unlock()
 	err = q.save(aside)
 	if err == nil {
-		err = q.withReserve(func() error { return q.reclaim(rotation) })
+		err = q.withReserve(func() error { return q.reclaim(load) })
 	}
 	q.fillReserve()
-	return err == nil && !q.hasLeftovers(), err
+	return err == nil && !q.inner.MayFree(q.saving.front), err
 }
 
 func (q *Queue) dropped() uint64 {

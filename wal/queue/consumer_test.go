@@ -17,7 +17,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/queue"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -188,8 +187,8 @@ func TestPendingItemsAreLimited(t *testing.T) {
 	})
 }
 
-func TestAStuckItemMakesNeitherTheMemoryNorOpenGrow(t *testing.T) {
-	run(t, queue.Options{Log: wal.Options{SegmentSize: 32 << 10, IndexMemory: 2000}}, func(t *testing.T, r *rig) {
+func TestAStuckItemMakesNeitherTheLedgerNorOpenGrow(t *testing.T) {
+	run(t, queue.Options{Log: wal.Options{SegmentSize: 32 << 10}}, func(t *testing.T, r *rig) {
 		r.put(1, 10)
 		r.next("a")
 		for range 200 {
@@ -198,7 +197,6 @@ func TestAStuckItemMakesNeitherTheMemoryNorOpenGrow(t *testing.T) {
 		}
 		require.NoError(t, r.Sync())
 		require.Less(t, len(r.Log().Meta()), 40)
-		require.LessOrEqual(t, inner.Of(r.Log()).IndexBytes(), int64(2000))
 		r.disk = r.disk.Kill()
 		r.Close()
 

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/chansync"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 	"github.com/tidemark/tidemark/wal/internal/reserve"
 )
 
@@ -86,7 +87,7 @@ func (q *Queue) shutDown() error {
 	defer q.saving.Unlock()
 	err := q.save(inLog)
 	if err == nil && !q.inner.HasCopy() { // an archive lacks the end of the newest segment, which may exceed its MaxHeld
-		_ = q.reclaim(worthRotation) // or the next Open does
+		_ = q.reclaim(inner.Idle) // or the next Open does
 	}
 	return cmp.Or(err, q.log.Close())
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/format/queuefmt"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
 // This file makes the ledger durable. A save goes into the log if it can: it then shares the sync of the items, and each copy
@@ -69,7 +70,7 @@ func (q *Queue) saveAndReclaim(where place) error {
 	if err := q.save(where); err != nil {
 		return err
 	}
-	_ = q.reclaim(noRotation) // the background tries again, and reports it
+	_ = q.reclaim(inner.Busy) // the background tries again, and reports it
 	return nil
 }
 
@@ -79,7 +80,7 @@ func (q *Queue) save(where place) error {
 	if !isFull(err) {
 		return err
 	}
-	_ = q.truncate(q.front(), noRotation) // it needs no space, and Open takes the missing items for acknowledged
+	_ = q.inner.Obsolete(q.front(), inner.Busy) // it needs no space, and Open takes the missing items for acknowledged
 	return q.withReserve(func() error { return q.writeLedger(where) })
 }
 
@@ -133,7 +134,7 @@ func (q *Queue) fitsBudget(front ID, size int, acksEach int64) bool {
 	switch {
 	case int64(size) > segmentSize/saveCost: // each new segment would begin with a copy of it
 		return false
-	case front > q.log.LastLSN() || q.inner.GainAt(front).Segments, acksEach >= int64(size)+q.opts.overhead(1):
+	case front > q.log.LastLSN() || q.inner.FreesSegment(front), acksEach >= int64(size)+q.opts.overhead(1):
 		return true
 	}
 	q.usage.Lock()

@@ -3,52 +3,24 @@ package queue
 import (
 	"context"
 	"errors"
-	"math"
 
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/inner"
 )
 
-// This file gives space back. A truncation takes syncs, so the queue truncates only if that frees a segment.
-
-// An empty queue lets the log replace its newest segment, if that frees at least so many bytes.
-const (
-	anyRotation   = 1       // on a full disk
-	worthRotation = 1 << 20 // when the queue is idle, or closes
-	noRotation    = math.MaxInt64
-)
+// This file gives space back. The queue says which items it no longer needs, and the log decides what that frees.
 
 func isFull(err error) bool { return errors.Is(err, wal.ErrNoSpace) || vfs.IsNoSpace(err) }
 
-// reclaim drops the segments that the durable ledger does not need. Requires saving.
-func (q *Queue) reclaim(rotation int64) error { return q.truncate(q.saving.front, rotation) }
-
-// truncate drops the segments before item front. Requires saving.
-func (q *Queue) truncate(front ID, rotation int64) error {
-	gain := q.inner.GainAt(front)
-	emptied := gain.Newest >= rotation
-	if gain.Segments || gain.Released || gain.Held || emptied { // the log reports a hold to walctl
-		if err := q.log.TruncateFront(max(front, q.log.FirstLSN())); err != nil {
-			return err
-		}
-	}
-	if !emptied {
-		return nil
-	}
-	return q.inner.Reclaim(front)
-}
-
-// hasLeftovers reports whether space may come back without a further acknowledgement. Requires saving.
-func (q *Queue) hasLeftovers() bool {
-	gain := q.inner.GainAt(q.saving.front)
-	return gain.Segments || gain.Held || gain.Uncopied || gain.Released || gain.Newest >= worthRotation
-}
+// reclaim gives up the items that the durable ledger does not need. Requires saving.
+func (q *Queue) reclaim(load inner.Load) error { return q.inner.Obsolete(q.saving.front, load) }
 
 // keepFilesInLimit truncates for a Put near MaxBytes. The background alone would let fast producers outgrow that limit.
 // It returns only the error of ctx.
 func (q *Queue) keepFilesInLimit(ctx context.Context) error {
 	return q.upkeep.Do(ctx, func() error {
-		if !q.inner.GainAt(q.front()).Segments {
+		if !q.inner.FreesSegment(q.front()) {
 			return nil
 		}
 		return q.withSaving(ctx, func() {
@@ -72,7 +44,7 @@ func (q *Queue) makeSpace() {
 	front := q.front()
 	// If the save fails, a crash only forgets counts. The next write tells whether the truncation has helped.
 	_ = q.save(anywhere)
-	_ = q.withReserve(func() error { return q.truncate(front, anyRotation) })
+	_ = q.withReserve(func() error { return q.inner.Obsolete(front, inner.DiskFull) })
 	if front > q.log.LastLSN() { // only the reserve is left to free, and the log takes no item until KeepFree is free
 		q.releaseReserve()
 	}

@@ -47,9 +47,8 @@ func (s *Set) isHeldBack() bool { return s.log.FirstLSN() < s.cleaner.held.cut &
 // noteHeld ends a census. Requires cleaner.working.
 func (s *Set) noteHeld() {
 	h := &s.cleaner.held
-	first := s.log.FirstLSN()
-	switch gain := inner.Of(s.log).GainAt(first); {
-	case first >= h.cut && !gain.Uncopied && !gain.Released:
+	switch {
+	case s.log.FirstLSN() >= h.cut && !inner.Of(s.log).HasSpent():
 		h.lookEvery = 0
 	case s.log.Stats().NoSpace > 0: // since Open
 		h.lookEvery = lookWhenFull

@@ -90,7 +90,7 @@ func (s *Set) takeBudget() (b budget, err error) {
 // relieve drops segments with the space that appends leave free, as long as that gains space. Requires cleaner.working.
 func (s *Set) relieve(ctx context.Context) error {
 	for rotated, end := false, s.log.LastLSN(); s.log.FirstLSN() <= end; {
-		if inner.Of(s.log).GainAt(s.log.FirstLSN()).Released {
+		if inner.Of(s.log).HasUnneeded() {
 			if err := s.log.Reclaim(ctx); err != nil && !errors.Is(err, wal.ErrNoSpace) { // it has freed what it could
 				return err
 			}

@@ -60,7 +60,7 @@ func (c Call) Changes() bool {
 // String returns the call as one line, such as "write log/0000000000000001.seg 4096+336".
 func (c Call) String() string {
 	switch c.Op {
-	case Read, Write, Zero, WriteSync:
+	case Read, Write, Zero:
 		return fmt.Sprintf("%s %s %d+%d", c.Op, c.Name, c.Off, c.Size)
 	case Clear:
 		return fmt.Sprintf("%s %s %d", c.Op, c.Name, c.Off)

@@ -2,11 +2,12 @@
 // A layer uses the public wal.Log where that serves, and a [Log] for the rest. It imports none of the packages below.
 // So a change of those must keep the contracts here, and need not consider the layers.
 //
-//	log.go     the state of the log, and its news
-//	append.go  appends whose caller needs the LSN before it waits
-//	space.go   what the log can free, and the space of files beside it
-//	whole.go   the state outside of the log, which a checkpoint must not leave out
-//	source.go  the log as segments, for a copy; image.go reads them
+//	log.go       the state of the log, and its news
+//	append.go    appends whose caller needs the LSN before it waits
+//	obsolete.go  the records that the owner no longer needs, and the files that go with them
+//	space.go     the size of the log, and the space of files beside it
+//	whole.go     the state outside of the log, which a checkpoint must not leave out
+//	source.go    the log as segments, for a copy; image.go reads them
 package inner
 
 import (
@@ -112,6 +113,3 @@ func (l *Log) RefreshPatiently() error {
 
 // StoredMeta returns the newest visible meta with its stored form, or nil. It never calls the file system.
 func (l *Log) StoredMeta() *codec.Meta { return l.chain.Meta.Load() }
-
-// IndexBytes returns the memory that the indexes of the segments take. It is for tests.
-func (l *Log) IndexBytes() int64 { return l.chain.Indexes.Bytes() }

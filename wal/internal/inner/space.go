@@ -1,66 +1,10 @@
 package inner
 
 import (
-	"slices"
-
 	"github.com/tidemark/tidemark/segment"
-	"github.com/tidemark/tidemark/wal/internal/chain"
 )
 
-// This file answers the owner of a log about space. The owner decides which records it needs, and when space is worth some
-// syncs. The log decides about the files. The methods that free space or keep it free require a writable log.
-
-// Reclaim is wal.Log.Reclaim, but does not wait until the files are deleted. An append that needs their space does.
-// The owner needs no record before first. If a hold keeps such records in the newest segment, Reclaim still ends that.
-func (l *Log) Reclaim(first segment.LSN) error {
-	defer l.holds.Released()
-	return l.line.Upkeep().Reclaim(first)
-}
-
-// Gain says what the log could give back if it began with a certain record.
-type Gain struct {
-	Segments bool  // TruncateFront would drop a segment, at once or when each Source has released it
-	Held     bool  // a hold would limit TruncateFront
-	Uncopied bool  // see AwaitsCopy
-	Released bool  // nothing needs the oldest segment: Reclaim or any TruncateFront would drop it
-	Newest   int64 // if the owner needs no record: about how many bytes of the newest segment TruncateFront and Reclaim would free
-}
-
-// GainAt returns the gain of a log that begins with record first. It writes nothing, and waits for no append. It may read the
-// heads of segments. One that it cannot read counts as needed if it may have record first.
-func (l *Log) GainAt(first segment.LSN) (g Gain) {
-	unheld := first
-	if holds := l.line.Holds(); len(holds) > 0 {
-		unheld = min(first, holds[0].LSN)
-	}
-	g.Held = unheld < first
-	list := *l.chain.List()
-	if len(list) == 0 {
-		return g
-	}
-	at, _ := list.At(unheld) // after an error, at is still not above the segment of that record
-	spent := len(l.chain.Spent())
-	g.Segments = at > spent
-	g.Uncopied = l.AwaitsCopy()
-	g.Released = spent > 0 && !g.Uncopied
-	if first <= l.chain.Last.Load() {
-		return g
-	}
-	newest := list[len(list)-1]
-	if newest.MayBeginBefore(first) {
-		g.Newest = newest.End.Load()
-	}
-	if l.line.Upkeep().Supply().HasGrown(newest.Room()) { // the room of Options.FirstSegmentSize is wanted
-		g.Newest = max(g.Newest, newest.Room())
-	}
-	return g
-}
-
-// AwaitsCopy reports whether the log has its oldest segment only because a [Source] has not released it.
-func (l *Log) AwaitsCopy() bool {
-	spent, list := l.chain.Spent(), *l.chain.List()
-	return len(spent) > 0 && slices.ContainsFunc(l.chain.Holds.All(), func(h *chain.SegmentHold) bool { return h.From(list) == 0 })
-}
+// This file measures the space of a log, and keeps space free beside it. The methods that keep it free require a writable log.
 
 // Size is the size of the records from one LSN on.
 type Size struct {
