@@ -171,7 +171,7 @@ func TestBadRewindChangesNothing(t *testing.T) {
 	require.NoError(t, s.Rewind(2, nil, nil))
 	want, _ := filled(t, update{HardState: hard(3, 1, 2), Snapshot: snapshot(2, 1)})
 	require.Equal(t, stateOf(want), stateOf(s))
-	require.Equal(t, "state at 2", string(must(etcdraft.ReadSnapshot(d, dir, 2)).GetData()))
+	require.Equal(t, "state at 2", string(must(etcdraft.ReadSnapshot(d, dir, 2, nil)).GetData()))
 }
 
 func TestAGroupMayKeepItsMembersItself(t *testing.T) {

@@ -55,8 +55,8 @@ func TestSnapshotSaysWhichKeyItNeeds(t *testing.T) {
 	require.NoError(t, s.Close())
 
 	require.ErrorIs(t, errOf(open(t, encrypted(d, 2)).Snapshot()), wal.ErrKey)
-	require.ErrorIs(t, errOf(etcdraft.ReadSnapshot(d, dir, 5)), wal.ErrKey)
-	require.Equal(t, "state at 5", string(must(etcdraft.ReadEncodedSnapshot(d, dir, 5, encrypted(d, 1).Log.Codec)).GetData()))
+	require.ErrorIs(t, errOf(etcdraft.ReadSnapshot(d, dir, 5, nil)), wal.ErrKey)
+	require.Equal(t, "state at 5", string(must(etcdraft.ReadSnapshot(d, dir, 5, encrypted(d, 1).Log.Codec)).GetData()))
 }
 
 func TestSnapshotThatTheCodecLeavesAsItIsKeepsItsFormat(t *testing.T) {

@@ -112,13 +112,9 @@ func (s snapshots) write(snap *pb.Snapshot) error {
 // tools that open the log read-only: [DecodeMeta] has the index. If the file is damaged or missing,
 // the error is [wal.ErrCorrupt]. At a bad sector it is [wal.ErrUnreadable]. A running node removes the file when it has a newer snapshot.
 // ReadSnapshot does not read the snapshots of [Groups].
-func ReadSnapshot(on files.FS, dir string, index uint64) (*pb.Snapshot, error) {
-	return ReadEncodedSnapshot(on, dir, index, nil)
-}
-
-// ReadEncodedSnapshot is [ReadSnapshot] for a storage with Options.Log.Codec. It may also return
-// [wal.ErrKey] and [wal.ErrCodec].
-func ReadEncodedSnapshot(on files.FS, dir string, index uint64, c *wal.Codec) (*pb.Snapshot, error) {
+//
+// c is Options.Log.Codec of the storage, and may be nil. With another codec, the error is [wal.ErrKey] or [wal.ErrCodec].
+func ReadSnapshot(on files.FS, dir string, index uint64, c *wal.Codec) (*pb.Snapshot, error) {
 	return snapshots{fs: on, dir: dir, codec: c}.read(index)
 }
 

@@ -86,7 +86,7 @@ func TestSnapshotInABadPageIsLoudUntilARemedy(t *testing.T) {
 				sameError(t, raft.ErrSnapshotTemporarilyUnavailable, errOf(s.Snapshot()))
 			}
 			if k == inLog {
-				page.IsBlamed(t, errOf(etcdraft.ReadSnapshot(d, dir, 1)))
+				page.IsBlamed(t, errOf(etcdraft.ReadSnapshot(d, dir, 1, nil)))
 				page.IsBlamed(t, errOf(s.Checkpoint("copy")))
 			} else {
 				page.IsBlamed(t, s.groups.Checkpoint("copy"))

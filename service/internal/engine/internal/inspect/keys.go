@@ -52,7 +52,7 @@ func (d *directory) checkSnapshots(r *Report) {
 		if !ok {
 			continue
 		}
-		_, err := etcdraft.ReadEncodedSnapshot(files.OS(), r.Dir, index, d.Codec)
+		_, err := etcdraft.ReadSnapshot(files.OS(), r.Dir, index, d.Codec)
 		if _, gone := os.Stat(filepath.Join(r.Dir, name)); err != nil && !errors.Is(err, wal.ErrKey) && gone == nil {
 			r.add(findingOf(err, nil))
 		}

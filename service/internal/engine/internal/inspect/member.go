@@ -44,7 +44,7 @@ func (d *directory) readGroup(dir string, meta []byte) (*storedGroup, error) {
 		return nil, fmt.Errorf("%w: %s has no state of a replica", wal.ErrCorrupt, dir)
 	}
 	if m.Snapshot != 0 {
-		g.snapshot, err = etcdraft.ReadEncodedSnapshot(files.OS(), dir, m.Snapshot, d.Codec)
+		g.snapshot, err = etcdraft.ReadSnapshot(files.OS(), dir, m.Snapshot, d.Codec)
 	}
 	return g, err
 }

@@ -160,7 +160,7 @@ func (c *KeyCheck) checkSnapshots(dir string) (errs []error) {
 	names, err := c.Dir.List(dir)
 	for _, name := range names {
 		if index, ok := SnapshotIndex(name); ok {
-			_, err := etcdraft.ReadEncodedSnapshot(c.Dir.disk.Files, dir, index, c.Codec)
+			_, err := etcdraft.ReadSnapshot(c.Dir.disk.Files, dir, index, c.Codec)
 			errs = append(errs, err)
 		}
 	}
