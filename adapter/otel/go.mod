@@ -8,6 +8,7 @@ replace (
 )
 
 require (
+	github.com/dustin/go-humanize v1.1.0
 	github.com/tidemark/tidemark v0.0.0-20270109173842-b50aa6108711
 	github.com/tidemark/tidemark/adapter/compress v0.0.0-20270109173842-b50aa6108711
 	github.com/stretchr/testify v1.12.1
