@@ -1,17 +1,16 @@
 package auth
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/tidemark/tidemark/service/internal/strictjson"
 )
 
 // The lengths of the longest names.
@@ -23,174 +22,77 @@ const (
 
 var logPattern = regexp.MustCompile(`^[a-zA-Z0-9._*-]+$`)
 
-// An aclParser walks the tokens of an ACL file. json.Unmarshal is too lenient for this file. It
-// ignores case, accepts null and lets the last of two equal fields win: a deny rule could get lost.
-type aclParser struct {
-	decoder *json.Decoder
-	rule    int // the number of the current rule, from 1; 0 outside the rules
-	acl     acl
+// ruleText is a rule as the file has it.
+type ruleText struct {
+	Principals       nameList `json:"principals"`
+	Actions          nameList `json:"actions"`
+	Logs             nameList `json:"logs"`
+	Groups           nameList `json:"groups"`
+	TransactionalIDs nameList `json:"transactional_ids"`
+	Effect           string   `json:"effect"`
 }
 
+// A nameList is nil only if the rule lacks the field. It refuses null and [], since a missing field may mean all names.
+type nameList []string
+
+func (l *nameList) UnmarshalJSON(data []byte) error {
+	err := strictjson.Unmarshal(data, (*[]string)(l))
+	if err != nil || len(*l) == 0 {
+		return errors.New("want a list of at least one string")
+	}
+	return nil
+}
+
+// parseACL is strict about the JSON, because a misspelt or repeated field could lose a deny rule.
 func parseACL(data []byte) (*acl, error) {
-	if err := checkSyntax(data); err != nil {
+	var file struct {
+		Rules []ruleText `json:"rules"`
+	}
+	err := strictjson.Unmarshal(data, &file)
+	switch {
+	case errors.Is(err, strictjson.ErrUnknownField):
+		return nil, fmt.Errorf(`%w, want "rules" with "principals", "actions", "logs", "groups", "transactional_ids" and "effect"`, err)
+	case err != nil:
 		return nil, err
+	case len(file.Rules) == 0:
+		return nil, errors.New(`got no rule, want {"rules": [...]} with at least one`)
 	}
-	p := &aclParser{decoder: json.NewDecoder(bytes.NewReader(data))}
-	p.decoder.UseNumber()
-	if err := p.file(); err != nil {
-		line := lineAt(data, p.decoder.InputOffset())
-		if p.rule > 0 {
-			return nil, fmt.Errorf("line %d, rule %d: %w", line, p.rule, err)
+	a := new(acl)
+	for i, text := range file.Rules {
+		d, err := parseRule(text)
+		if err != nil {
+			return nil, fmt.Errorf("rule %d: %w", i+1, err)
 		}
-		return nil, fmt.Errorf("line %d: %w", line, err)
-	}
-	p.acl.digest = digestOf(p.acl.entries())
-	return &p.acl, nil
-}
-
-// checkSyntax returns nil if data is exactly one JSON value.
-func checkSyntax(data []byte) error {
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	err := decoder.Decode(new(json.RawMessage))
-	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return fmt.Errorf("line %d: %w, want JSON", lineAt(data, syntax.Offset-1), err)
-	}
-	if err == io.EOF {
-		return errors.New(`the file is empty, want {"rules": [...]}`)
-	}
-	if err != nil {
-		return fmt.Errorf("line %d: the file ends too early, want the rest of the JSON",
-			lineAt(data, int64(len(data)-1)))
-	}
-	if rest := bytes.TrimLeft(data[decoder.InputOffset():], " \t\r\n"); len(rest) > 0 {
-		return fmt.Errorf("line %d: got %.20q after the JSON, want the end of the file",
-			lineAt(data, int64(len(data)-len(rest))), rest)
-	}
-	return nil
-}
-
-func lineAt(data []byte, off int64) int { return 1 + bytes.Count(data[:off], []byte("\n")) }
-
-func (p *aclParser) file() error {
-	err := p.object([]string{"rules"}, func(field string) error {
-		if err := p.list(field, p.nextRule); err != nil {
-			return err
-		}
-		p.rule = 0
-		return nil
-	})
-	if err == nil && len(p.acl.allow)+len(p.acl.deny) == 0 {
-		return errors.New(`got no field "rules", want {"rules": [...]}`)
-	}
-	return err
-}
-
-func (p *aclParser) nextRule() error {
-	p.rule++
-	var d draft
-	err := p.object([]string{"principals", "actions", "logs", "groups", "transactional_ids", "effect"}, func(field string) error {
-		switch field {
-		case "principals":
-			return p.texts(field, d.addPrincipal)
-		case "actions":
-			return p.texts(field, d.addAction)
-		case "logs":
-			return p.texts(field, d.addLog)
-		case "groups":
-			return p.texts(field, d.addGroup)
-		case "transactional_ids":
-			return p.texts(field, d.addTransactionalID)
-		}
-		return p.text(field, d.setEffect)
-	})
-	if err != nil {
-		return err
-	}
-	if err := d.finish(); err != nil {
-		return err
-	}
-	if d.effect == "allow" {
-		p.acl.allow = append(p.acl.allow, d.rule)
-	} else {
-		p.acl.deny = append(p.acl.deny, d.rule)
-	}
-	return nil
-}
-
-// object reads an object. It calls value to read the value of each field.
-func (p *aclParser) object(known []string, value func(field string) error) error {
-	if t := p.next(); t != json.Delim('{') {
-		return fmt.Errorf("got %s, want an object with %s", describeToken(t), quoteAll(known))
-	}
-	var seen []string
-	for p.decoder.More() {
-		field, _ := p.next().(string)
-		if !slices.Contains(known, field) {
-			return fmt.Errorf("got the unknown field %q, want one of %s", field, quoteAll(known))
-		}
-		if slices.Contains(seen, field) {
-			return fmt.Errorf("got the field %q twice, want it once", field)
-		}
-		seen = append(seen, field)
-		if err := value(field); err != nil {
-			return err
+		if d.effect == "allow" {
+			a.allow = append(a.allow, d.rule)
+		} else {
+			a.deny = append(a.deny, d.rule)
 		}
 	}
-	p.next()
-	return nil
+	a.digest = digestOf(a.entries())
+	return a, nil
 }
 
-// list reads a list that is not empty. It calls item to read each item.
-func (p *aclParser) list(field string, item func() error) error {
-	if t := p.next(); t != json.Delim('[') {
-		return fmt.Errorf("%s: got %s, want a list", field, describeToken(t))
-	}
-	if !p.decoder.More() {
-		return fmt.Errorf("%s: got an empty list, want at least one item", field)
-	}
-	for p.decoder.More() {
-		if err := item(); err != nil {
-			return err
+func parseRule(text ruleText) (*draft, error) {
+	d := &draft{effect: text.Effect}
+	for _, field := range []struct {
+		name  string
+		items nameList
+		add   func(string) error
+	}{
+		{"principals", text.Principals, d.addPrincipal},
+		{"actions", text.Actions, d.addAction},
+		{"logs", text.Logs, d.addLog},
+		{"groups", text.Groups, d.addGroup},
+		{"transactional_ids", text.TransactionalIDs, d.addTransactionalID},
+	} {
+		for _, item := range field.items {
+			if err := field.add(item); err != nil {
+				return nil, fmt.Errorf("%s: got %q, %w", field.name, item, err)
+			}
 		}
 	}
-	p.next()
-	return nil
-}
-
-func (p *aclParser) texts(field string, use func(string) error) error {
-	return p.list(field, func() error { return p.text(field, use) })
-}
-
-func (p *aclParser) text(field string, use func(string) error) error {
-	t := p.next()
-	s, ok := t.(string)
-	if !ok {
-		return fmt.Errorf("%s: got %s, want a string", field, describeToken(t))
-	}
-	if err := use(s); err != nil {
-		return fmt.Errorf("%s: got %q, %w", field, s, err)
-	}
-	return nil
-}
-
-func (p *aclParser) next() json.Token {
-	t, _ := p.decoder.Token() // checkSyntax has ruled out errors
-	return t
-}
-
-func describeToken(t json.Token) string {
-	switch t {
-	case nil:
-		return "null"
-	case json.Delim('{'):
-		return "an object"
-	case json.Delim('['):
-		return "a list"
-	}
-	if s, ok := t.(string); ok {
-		return strconv.Quote(s)
-	}
-	return fmt.Sprint(t)
+	return d, d.finish()
 }
 
 func quoteAll[S ~string](list []S) string {
@@ -283,14 +185,6 @@ func (ps *patterns) addName(s string, maxSize int) error {
 	return nil
 }
 
-func (d *draft) setEffect(s string) error {
-	if s != "allow" && s != "deny" {
-		return errors.New(`want "allow" or "deny"`)
-	}
-	d.effect = s
-	return nil
-}
-
 func (d *draft) finish() error {
 	needsLogs := slices.ContainsFunc(d.actions, Action.hasLog)
 	if i := slices.IndexFunc(d.actions, Action.serverWide); !needsLogs && i >= 0 {
@@ -303,6 +197,8 @@ func (d *draft) finish() error {
 		return errors.New(`got no field "actions", want a list such as ["read"]`)
 	case d.effect == "":
 		return errors.New(`got no field "effect", want "allow" or "deny"`)
+	case d.effect != "allow" && d.effect != "deny":
+		return fmt.Errorf(`effect: got %q, want "allow" or "deny"`, d.effect)
 	case d.logs == nil && needsLogs:
 		return errors.New(`got no field "logs", want a list such as ["orders"] or ["*"]`)
 	case d.logs != nil && d.serverWide != "" && !d.logs.match(""):

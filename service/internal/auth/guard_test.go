@@ -29,7 +29,7 @@ func TestLoadSaysHowToRepairAConfig(t *testing.T) {
 		"want the key of the first":    func(_ *fixture, c *Config) { c.CertFile = c.ClientCAFile },
 		"is not a CA":                  func(_ *fixture, c *Config) { c.ClientCAFile = c.CertFile },
 		"not for servers":              func(f *fixture, _ *Config) { f.install(uris(annURI)) },
-		"acl.json: line 1, rule 1":     func(f *fixture, c *Config) { f.write(c.ACLFile, `{"rules":[1]}`) },
+		`acl.json: field "rules/0"`:    func(f *fixture, c *Config) { f.write(c.ACLFile, `{"rules":[1]}`) },
 		"want at most 16 MiB": func(_ *fixture, c *Config) {
 			require.NoError(t, os.Truncate(c.TokensFile, maxFileSize+1))
 		},

@@ -3,16 +3,15 @@ package auth
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"log/slog"
 	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
-	"unicode/utf16"
 
 	"github.com/tidemark/tidemark/service/internal/mounts"
+	"github.com/tidemark/tidemark/service/internal/textfile"
 )
 
 // maxFileSize stops a wrong path from filling the memory, in bytes.
@@ -107,33 +106,5 @@ func readFile(path string) ([]byte, error) {
 	case info.Size() > maxFileSize:
 		return nil, fmt.Errorf("%s is too large, want at most %d MiB", path, maxFileSize>>20)
 	}
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	if data = plainText(data); bytes.IndexByte(data, 0) >= 0 {
-		return nil, fmt.Errorf("%s has a zero byte, so it is binary or in UTF-16 without a byte-order mark: want UTF-8", path)
-	}
-	return data, nil
-}
-
-var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
-
-// plainText returns a file as UTF-8 with "\n", and without the byte-order marks that editors on
-// Windows write. A file that was joined from several has one at the start of each part.
-//
-// The commands have internal/human for this. A library must build with any later version of the root
-// module, so it cannot import that package.
-func plainText(data []byte) []byte {
-	text := string(data)
-	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		if len(data) >= 2 && len(data)%2 == 0 && order.Uint16(data) == 0xFEFF {
-			units := make([]uint16, len(data)/2)
-			for i := range units {
-				units[i] = order.Uint16(data[2*i:])
-			}
-			text = string(utf16.Decode(units))
-		}
-	}
-	return []byte(strings.ReplaceAll("\n"+lineEnds.Replace(text), "\n\uFEFF", "\n")[1:])
+	return textfile.Read(path)
 }

@@ -2,7 +2,6 @@ package plain
 
 import (
 	"errors"
-	"strings"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
@@ -21,7 +20,7 @@ func ParseListed(data []byte) (Listed, error) {
 		Partition *uint32 `json:"partition"`
 	}
 	if err := parse(data, &in); err != nil {
-		return Listed{}, errors.New(strings.Replace(err.Error(), `field "record.`, `field "`, 1))
+		return Listed{}, err
 	}
 	if in == nil {
 		return Listed{}, errors.New("got null, want an object")

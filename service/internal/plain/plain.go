@@ -15,16 +15,13 @@ import (
 	"io"
 	"slices"
 	"strconv"
-	"strings"
-	"unicode"
 	"unicode/utf8"
 
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/known/structpb"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/strictjson"
 )
 
 // Marshal returns m as one line of JSON, without a newline.
@@ -275,54 +272,14 @@ func join(name string, t *text, binary []byte) ([]byte, error) {
 	return nil, fmt.Errorf("got %s and %[1]s_base64, want one of them", name)
 }
 
-// parse is a json.Unmarshal that loses nothing without a word. It refuses unknown and repeated
-// fields, names in another letter case, invalid UTF-8, and halves of surrogate pairs.
 func parse(data []byte, v any) error {
 	data, err := UTF8(data)
 	if err != nil {
 		return err
 	}
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.DisallowUnknownFields()
-	err = decoder.Decode(v)
-	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		if mismatch.Field == "" {
-			return fmt.Errorf("got a JSON %s, want an object", mismatch.Value)
-		}
-		return fmt.Errorf("field %q cannot be a JSON %s", mismatch.Field, mismatch.Value)
-	} else if syntax, ok := errors.AsType[*json.SyntaxError](err); ok && bytes.Contains(bytes.TrimSpace(data), []byte("\n")) {
-		return fmt.Errorf("line %d: %w", 1+bytes.Count(data[:max(syntax.Offset-1, 0)], []byte("\n")), err)
-	} else if err == io.ErrUnexpectedEOF {
-		return fmt.Errorf("%w: the JSON is cut off, or one record takes several lines", err)
-	} else if err == io.EOF {
-		return errors.New("got nothing, want a JSON object")
-	} else if err != nil {
-		return err
+	err = strictjson.Unmarshal(data, v)
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		return fmt.Errorf("%w, or one record takes several lines", err)
 	}
-	if _, err := decoder.Token(); err != io.EOF {
-		return errors.New("more text follows the JSON object")
-	}
-	tree := new(structpb.Value)
-	if err := protojson.Unmarshal(data, tree); err != nil { // its parser finds repeated fields and surrogates
-		return err
-	}
-	return checkCase(tree)
-}
-
-// checkCase refuses a name such as "Key", which encoding/json takes for "key". It does not look into keys and values.
-func checkCase(v *structpb.Value) error {
-	for name, field := range v.GetStructValue().GetFields() {
-		if strings.ContainsFunc(name, func(c rune) bool { return c > unicode.MaxASCII || unicode.IsUpper(c) }) {
-			return fmt.Errorf("unknown field %q: the names are in lower case", name)
-		}
-		if name != "records" && name != "headers" {
-			continue
-		}
-		for _, item := range field.GetListValue().GetValues() {
-			if err := checkCase(item); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return err
 }

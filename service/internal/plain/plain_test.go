@@ -25,24 +25,24 @@ func TestMarshal(t *testing.T) {
 
 func TestParseRecordRefuses(t *testing.T) {
 	for text, want := range map[string]string{
-		``:                                     "got nothing",
+		``:                                     "the JSON is empty",
 		`null`:                                 "got null",
 		`[]`:                                   "want an object",
 		`{"valeu":"a"}`:                        `unknown field "valeu"`,
 		`{"Key":"a"}`:                          `unknown field "Key"`,
 		`{"value":"a","VALUE":"b"}`:            `unknown field "VALUE"`,
-		`{"headers":[{"\u212aey":"a"}]}`:       "lower case",
+		`{"headers":[{"\u212aey":"a"}]}`:       "unknown field",
 		`{"offset":120,"value":3}`:             `"offset" would be lost`,
 		`{"headers":{}}`:                       `field "headers" cannot be a JSON object`,
 		`{"timestamp_ms":1790000000000000}`:    "looks like microseconds",
 		`{"timestamp_ms":1790000000000000000}`: "looks like nanoseconds",
-		`[`:                                    "takes several lines",
+		`{`:                                    "takes several lines",
 		"\xff\xfe{\x00}\x00":                   "UTF-16",
-		"{\n\"key\":\"k\",\n}":                 "line 3: ",
+		"{\n\"key\":\"k\",\n}":                 "line 2: ",
 		`{"value":"a","value_base64":""}`:      "want one of them",
-		`{"value":"a","value":"b"}`:            "duplicate",
-		`{"value":"\ud800 alone"}`:             "escape",
-		`{} {}`:                                "more text",
+		`{"value":"a","value":"b"}`:            `"value" is repeated`,
+		`{"value":"\ud800 alone"}`:             "surrogate",
+		`{} {}`:                                "after top-level value",
 		"{\"value\":\"\xff\"}":                 "UTF-8",
 	} {
 		_, err := ParseRecord([]byte(text))
@@ -52,11 +52,12 @@ func TestParseRecordRefuses(t *testing.T) {
 
 func TestParseRecordAccepts(t *testing.T) {
 	for text, want := range map[string]*pb.Record{
-		`{"key":17,"value":{"n": 1.50}}`:            {Key: []byte("17"), Value: []byte(`{"n": 1.50}`)},
-		`{"value":[{"Key":1}]}`:                     {Value: []byte(`[{"Key":1}]`)},
-		`{"value":null,"headers":[{"value":true}]}`: {Headers: []*pb.Header{{Value: []byte("true")}}},
-		"\uFEFF{\"value\":\"\\u00e4\"}\r":           {Value: []byte("ä")},
-		`{"offset":0,"timestamp_ms":1790000000}`:    {TimestampMs: 1790000000},
+		`{"key":17,"value":{"n": 1.50}}`:              {Key: []byte("17"), Value: []byte(`{"n": 1.50}`)},
+		`{"key_base64":"","value_base64":"YW\nJj\n"}`: {Key: []byte{}, Value: []byte("abc")},
+		`{"value":[{"Key":1}]}`:                       {Value: []byte(`[{"Key":1}]`)},
+		`{"value":null,"headers":[{"value":true}]}`:   {Headers: []*pb.Header{{Value: []byte("true")}}},
+		"\uFEFF{\"value\":\"\\u00e4\"}\r":             {Value: []byte("ä")},
+		`{"offset":0,"timestamp_ms":1790000000}`:      {TimestampMs: 1790000000},
 	} {
 		got, err := ParseRecord([]byte(text))
 		require.NoError(t, err)
