@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -15,10 +16,10 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/internal/entry"
 	"github.com/tidemark/tidemark/service/internal/plain"
+	"github.com/tidemark/tidemark/service/internal/textfile"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -47,7 +48,7 @@ type appendCommand struct {
 func (*appendCommand) Help() string {
 	return `It returns when the records are durable. With --file it stops at the first error, and says which lines are in the log. Those are always the first lines of the file, without a gap.
 
---file drops a byte-order mark, and turns UTF-16 into UTF-8. If all lines end in CRLF, it drops the CR. It reports each of these on stderr. In a pipe, the first lines decide: if they end in CRLF, a later line without CR is an error. See "tidemark help input".
+--file drops a leading byte-order mark, and the CR at the end of a line. It turns UTF-16 with a mark into UTF-8. All other bytes stay. For binary lines, or for the output of "tidemark read --values", pass --raw.
 
 With --records and without --partition, a record goes to the partition in its field "partition". A record with an "offset" is a copy, and may be as large as that of a Kafka producer.
 
@@ -176,12 +177,6 @@ func (c *appendCommand) appendFile(t *tool, a *appender) error {
 	}()
 	go gather(ctx, lines, batches)
 	for batch := range batches {
-		for _, l := range batch {
-			for _, note := range l.notes {
-				bar.Clear()
-				t.warn(note + " (--raw keeps the exact bytes)")
-			}
-		}
 		if err := a.appendLines(batch); err != nil {
 			return a.explain(err)
 		}
@@ -196,9 +191,8 @@ func (c *appendCommand) appendFile(t *tool, a *appender) error {
 // line is a record of the input.
 type line struct {
 	plain.Listed
-	number uint64   // from 1 on
-	end    int64    // the bytes that were read from the input by then
-	notes  []string // for the user, on the form of the text
+	number uint64 // from 1 on
+	end    int64  // the bytes that were read from the input by then
 }
 
 func (l line) sharesPartition(other line) bool {
@@ -229,37 +223,34 @@ func (c *countingReader) Read(p []byte) (int, error) {
 
 // scan sends the records of input to lines.
 func (c *appendCommand) scan(ctx context.Context, input io.Reader, lines chan<- line) error {
-	var l line
-	counted := &countingReader{Reader: input}
-	text := &human.Lines{In: counted, Max: maxLine, Note: func(note string) { l.notes = append(l.notes, note) }}
-	if text.File, _ = input.(*os.File); c.Raw {
-		text.Form = human.Raw
-	} else if c.Records {
-		text.Form = human.JSON
+	newScanner := textfile.Lines
+	if c.Raw {
+		newScanner = textfile.RawLines
 	}
-	for l.number = 1; ; l.number++ {
-		data, err := text.Next()
-		switch {
-		case err == io.EOF:
-			return nil
-		case errors.Is(err, human.ErrTooLong):
-			return reason.New(reason.TooLarge, "line %d is longer than any record can be", l.number)
-		case err != nil:
-			return fmt.Errorf("line %d: %w", l.number, human.Advise(err, "--raw"))
-		case c.Records && len(bytes.TrimSpace(data)) == 0:
+	counted := &countingReader{Reader: input}
+	text := newScanner(counted, maxLine)
+	number := uint64(1)
+	for ; text.Scan() && text.Err() == nil; number++ {
+		if c.Records && len(bytes.TrimSpace(text.Bytes())) == 0 {
 			continue
 		}
-		if l.Listed, err = c.record(data); err != nil {
-			return fmt.Errorf("line %d: %w", l.number, err)
+		record, err := c.record(text.Bytes())
+		if err != nil {
+			return fmt.Errorf("line %d: %w", number, err)
 		}
-		l.end = counted.n
 		select {
-		case lines <- l:
-			l.notes = nil
+		case lines <- line{Listed: record, number: number, end: counted.n}:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
+	switch err := text.Err(); {
+	case errors.Is(err, bufio.ErrTooLong):
+		return reason.New(reason.TooLarge, "line %d is longer than any record can be", number)
+	case err != nil:
+		return fmt.Errorf("line %d: %w", number, err)
+	}
+	return nil
 }
 
 // gather joins the lines for one partition that arrive while the receiver of batches is busy. It closes batches after

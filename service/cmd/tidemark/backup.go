@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/internal/backup"
 	"github.com/tidemark/tidemark/service/internal/engine"
@@ -29,7 +28,7 @@ func openStore(ctx context.Context, place string) (archive.Store, error) {
 	case strings.HasPrefix(strings.ToLower(place), "s3:/"):
 		return openBucket(ctx, place)
 	}
-	if err := human.Local(place); err != nil {
+	if err := checkLocal(place); err != nil {
 		return nil, fmt.Errorf("want a directory or s3://BUCKET/PREFIX: %w", err)
 	}
 	return archive.Dir(place), nil
@@ -197,8 +196,8 @@ func (c *restoreCommand) Run(t *tool) error {
 	if c.At != nil {
 		o.At = c.At.time
 	}
-	if warning := human.FutureWarning(o.At); warning != "" {
-		t.warn(warning)
+	if ahead := time.Until(o.At).Round(time.Second); ahead > 0 {
+		t.warn(fmt.Sprintf("%s is %v in the future, so the restore leaves nothing out", o.At.Format(time.RFC3339), ahead))
 	}
 	var r engine.Restored
 	if o.Codec, err = loadKeys(c.Keys); err == nil {

@@ -50,7 +50,7 @@ func TestASessionLooksAsTheGoldenFileSays(t *testing.T) {
 		read
 		read --from 1 -n 2 --json
 		read --last 3 -n 1 --values
-		read --since 2999-01-01T00:00Z
+		read --since 2999-01-01T00:00:00Z
 		read --from 9
 		read --from 1 --last 1
 		tail --from earliest -n 1

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,11 +8,11 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/alecthomas/kong"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/service/internal/strictjson"
+	"github.com/tidemark/tidemark/service/internal/textfile"
 )
 
 // This file reads the file of --config.
@@ -27,7 +26,7 @@ func (f *serveFlags) BeforeResolve(line *kong.Context) error {
 		f.mistakes = append(f.mistakes, emptySettings(line, "", nil)...)
 		return nil
 	}
-	data, err := human.ReadFile(path)
+	data, err := textfile.Read(path)
 	if err != nil {
 		return fmt.Errorf("--config: %w", err)
 	}
@@ -35,7 +34,7 @@ func (f *serveFlags) BeforeResolve(line *kong.Context) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	f.mistakes = slices.Concat(f.mistakes, repeatedKeys(path, data), emptySettings(line, path, values))
+	f.mistakes = append(f.mistakes, emptySettings(line, path, values)...)
 	line.AddResolver(kong.ResolverFunc(func(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
 		// Kong would prefer a resolver to the environment.
 		if value, ok := values[flag.Name]; ok {
@@ -46,24 +45,6 @@ func (f *serveFlags) BeforeResolve(line *kong.Context) error {
 		return nil, nil
 	}))
 	return nil
-}
-
-// repeatedKeys returns an error for each key that stands more than once. data is a valid JSON object.
-func repeatedKeys(path string, data []byte) (errs []error) {
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.Token() // the opening brace
-	mentions := make(map[string]int)
-	for decoder.More() {
-		token, _ := decoder.Token()
-		key := token.(string)
-		mentions[key]++
-		if mentions[key] == 2 {
-			errs = append(errs, fmt.Errorf("%s, line %d: the key %q is repeated: keep one",
-				path, human.LineAt(data, decoder.InputOffset()), key))
-		}
-		decoder.Decode(new(json.RawMessage))
-	}
-	return errs
 }
 
 // flagNamed returns a flag that the selected command has.
@@ -80,14 +61,14 @@ const backslashAdvice = `in a path, write \\ or / for each \`
 // parseConfig returns the values of a configuration file as a command line would have them.
 func parseConfig(data []byte, flags []*kong.Flag) (map[string]string, error) {
 	var object map[string]json.RawMessage
-	err := json.Unmarshal(data, &object)
-	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		if strings.Contains(err.Error(), "escape") {
-			err = fmt.Errorf("%w: %s", err, backslashAdvice)
-		}
-		return nil, fmt.Errorf("line %d: %w", human.LineAt(data, syntax.Offset-1), err)
-	} else if err != nil || object == nil || !utf8.Valid(data) {
-		return nil, errors.New("want one JSON object, in UTF-8")
+	err := strictjson.Unmarshal(data, &object)
+	switch {
+	case err != nil && strings.Contains(err.Error(), "escape"):
+		return nil, fmt.Errorf("%w: %s", err, backslashAdvice)
+	case err != nil:
+		return nil, err
+	case object == nil:
+		return nil, errors.New("got null, want one JSON object")
 	}
 	var known []string
 	for _, flag := range flags {

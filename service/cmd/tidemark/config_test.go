@@ -60,7 +60,7 @@ func TestAFlagThatReplacesAnEmptyVariableIsNoMistake(t *testing.T) {
 func TestARepeatedSettingStopsTheStart(t *testing.T) {
 	t.Chdir(t.TempDir())
 	write(t, "c.json", "{\"name\": \"a\",\r\n\"memory\": true,\r\n\"\\u006eame\": \"b\"}")
-	refused(t, `c.json, line 3: the key "name" is repeated`, "--config=c.json")
+	refused(t, `c.json: line 3: the key "name" is repeated`, "--config=c.json")
 
 	write(t, "c.json", "{}")
 	tidemark("token", "ann", "--tokens=tokens").ok(t)

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/service/internal/textfile"
 )
 
 // childVariable tells "serve" to stop when its stdin ends. That happens on every system when "dev"
@@ -110,7 +110,7 @@ func (c *devCommand) plan() (children []*child, err error) {
 }
 
 func readDevConfig(path string) (map[string]string, error) {
-	data, err := human.ReadFile(path)
+	data, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return map[string]string{}, nil
 	} else if err != nil {
@@ -120,7 +120,7 @@ func readDevConfig(path string) (map[string]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return config, errors.Join(repeatedKeys(path, data)...)
+	return config, nil
 }
 
 func (s *child) writeConfig() (err error) {

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -157,7 +155,7 @@ type resetGroupCommand struct {
 func (*resetGroupCommand) Help() string {
 	return "It changes all the offsets or none. It creates the group if there is none. Stop the group's consumers first. " +
 		"The server refuses a group with members. A consumer that is not a member would overwrite the offsets with its next commit.\n\n" +
-		"--to takes a number as an offset, which needs --partition if the log has several. But 13 digits are milliseconds since 1970 if they are more than twice the end of the partition. " +
+		"--to takes a number as an offset, which needs --partition if the log has several. " +
 		"If a transaction is open, \"latest\" is its first record, so the group misses none of it."
 }
 
@@ -245,7 +243,7 @@ func (d *destination) UnmarshalText(text []byte) error {
 	var at moment
 	if word := string(text); word == "earliest" || word == "latest" {
 		*d = destination{word: word}
-	} else if offset, err := human.Uint(word, math.MaxInt64); err == nil {
+	} else if offset, err := parseOffset(word); err == nil {
 		*d = destination{offset: offset}
 	} else if err := at.UnmarshalText(text); err == nil {
 		*d = destination{moment: &at}
@@ -269,9 +267,6 @@ func (d destination) offsetIn(ctx context.Context, log *client.Log, p partitionN
 		return o.StartOffset, nil
 	case d.word == "latest":
 		return o.HighWatermark, nil
-	}
-	if at, err := human.Time(fmt.Sprint(d.offset)); err == nil && end < d.offset/2 { // far from any offset
-		return offsetAtPast(ctx, log, at)
 	}
 	if partitions > 1 {
 		return 0, needsPartition("an offset in --to", p.log, partitions)

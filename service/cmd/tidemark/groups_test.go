@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
@@ -23,7 +22,7 @@ func TestGroupsLookAsTheGoldenFileSays(t *testing.T) {
 		groups reset billing --log orders --to earliest
 		groups describe billing
 		groups reset billing --log orders --to latest --json
-		groups reset billing --log orders -p 0 --to 2000-01-01T00:00Z
+		groups reset billing --log orders -p 0 --to 2000-01-01T00:00:00Z
 		groups reset billing --log orders -p 0 --to 1
 		groups reset billing --log orders -p 1 --to 2
 		groups reset billing --log orders -p 0 --to 0 --dry-run
@@ -59,8 +58,6 @@ func TestAResetToAFutureTimeSkipsNothing(t *testing.T) {
 	s := connect(t)
 	tidemark("append", "unread").ok(t)
 	at := time.Now().Add(time.Hour)
-	for _, to := range []string{at.UTC().Format(time.RFC3339), fmt.Sprint(at.UnixMilli())} {
-		tidemark("groups", "reset", "g", "-ldefault", "--to", to).fails(t, exitError, "in the future", `"latest"`)
-	}
+	tidemark("groups", "reset", "g", "-ldefault", "--to", at.UTC().Format(time.RFC3339)).fails(t, exitError, "in the future", `"latest"`)
 	require.Empty(t, s.Engine.Groups())
 }

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -16,10 +15,11 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/internal/mounts"
+	"github.com/tidemark/tidemark/service/internal/textfile"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -33,22 +33,27 @@ func (keysFlag) BeforeResolve(line *kong.Context) error {
 	return checkNotEmpty(line, flagNamed(line, "keys"), "", nil)
 }
 
+// keyFile is wal.KeyFile for a file that may be in UTF-16.
+func keyFile(path string) func() ([]wal.Key, error) {
+	return codec.DecodedKeyFile(path, textfile.Decode)
+}
+
 // loadKeys returns the codec for a key file, or nil if path is empty. The codec reads plain data too,
 // so that an existing server can begin to encrypt.
 func loadKeys(path string) (*wal.Codec, error) {
 	if path == "" {
 		return nil, nil
 	}
-	codec, err := wal.NewCodec(wal.CodecOptions{Keys: wal.KeyFile(path), AcceptPlain: true})
+	c, err := wal.NewCodec(wal.CodecOptions{Keys: keyFile(path), AcceptPlain: true})
 	if err != nil {
 		return nil, advise(fmt.Errorf("--keys: %w", err), "For a new server, make the file with \"tidemark keys add FILE\". Encrypted data needs its own file.")
 	}
-	return codec, nil
+	return c, nil
 }
 
 // keyInUse returns the id of the key that encrypts.
-func keyInUse(codec *wal.Codec) string {
-	ids := codec.KeyIDs()
+func keyInUse(c *wal.Codec) string {
+	ids := c.KeyIDs()
 	return ids[len(ids)-1].String()
 }
 
@@ -128,16 +133,16 @@ func (c *addKeyCommand) Run(t *tool) error {
 	var key wal.Key
 	rand.Read(key[:])
 	if info, err := os.Stat(c.File); err == nil && info.Size() > 0 {
-		if _, err := wal.KeyFile(c.File)(); err != nil { // it may be another file
+		if _, err := keyFile(c.File)(); err != nil { // it may be another file
 			return err
 		}
 	}
 	if err := os.MkdirAll(filepath.Dir(c.File), 0o750); err != nil {
 		return err
-	} else if err := appendLine(c.File, fmt.Sprintf("%x # id %v, made %s", key[:], key.ID(), time.Now().UTC().Format(time.DateOnly)), 0o600); err != nil {
+	} else if err := textfile.AppendLine(c.File, fmt.Sprintf("%x # id %v, made %s", key[:], key.ID(), time.Now().UTC().Format(time.DateOnly)), 0o600); err != nil {
 		return err
 	}
-	keys, err := wal.KeyFile(c.File)() // it syncs the directory
+	keys, err := keyFile(c.File)() // it syncs the directory
 	if err != nil {
 		return err
 	}
@@ -151,28 +156,4 @@ func (c *addKeyCommand) Run(t *tool) error {
 	}
 	return t.put(added, "Added key %s to %s, which now has %s.\nCopy the file to a safe place: without it, nobody can read the data or its backups.\nThen %s.",
 		added.ID, c.File, count(uint64(len(keys)), "key"), next)
-}
-
-// appendLine adds a line to a text file, in the encoding of that file. It creates a missing one. If
-// the write fails, the file keeps its content.
-func appendLine(path, line string, perm fs.FileMode) error {
-	old, err := os.ReadFile(path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	more, err := human.NextLine(old, line)
-	if err != nil {
-		return fmt.Errorf("%s: %w", path, err)
-	}
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, perm)
-	if err != nil {
-		return err
-	}
-	if n, err := file.Write(more); err != nil {
-		if file.Close(); n > 0 { // a part of a line would spoil the file
-			err = errors.Join(err, os.Truncate(path, int64(len(old))))
-		}
-		return err
-	}
-	return errors.Join(file.Sync(), file.Close())
 }

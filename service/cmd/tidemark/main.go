@@ -15,7 +15,6 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -91,28 +90,33 @@ var exitCodes = []struct {
 	{exitInterrupted, "interrupted by Ctrl-C or SIGTERM"},
 }
 
-// inputHelp is the text of "tidemark help input". It adds the rules that walctl does not have.
-const inputHelp = human.Forms + `
+// inputHelp is the text of "tidemark help input".
+const inputHelp = `Flags, arguments, environment variables and the file of --config take these forms:
 
-To append the output of "tidemark read --values", use --raw too.
+  number      10                          decimal, so 010 is ten
+  size        4096   10MB   1.5GiB        MB is 1000 kB, and MiB is 1024 KiB; no comma
+  rate        50MiB   50MiB/s             bytes a second
+  percentage  5%   2.5%                   for --reserve
+  duration    0   90s   1.5h   7d   2w    a day has 24 hours
+  time        2026-01-31T12:00:00Z        RFC 3339, with seconds and a zone
+              2026-01-31T13:00:00+01:00
+              15m                         so long ago
 
-tidemark reads these forms in flags, arguments, environment variables and the file of
---config. It warns of a misspelt TIDEMARK_ variable. "serve" and "config check" refuse
-each such variable that no command reads, and an empty or repeated setting.
+A text is in UTF-8, or in UTF-16 with a byte-order mark. Its lines end in LF or CRLF.
+"tidemark append" stores the lines of any other encoding with their bytes. With --raw, it
+also keeps a byte-order mark and each CR.
 
---reserve also takes a percentage of at most 100, such as 5% or 2.5 %, but not 2,5%.
-"groups reset --to" takes a number as an offset. It takes 13 digits as a time if they
-are more than twice the log's end.
-
-The configuration, the ACL, the tokens, --token-file and all PEM files may be in UTF-8,
-or in UTF-16 with a byte-order mark. Their lines may end in LF, CRLF or CR. You may join
-PEM files of one encoding, each with its mark. "tidemark token" adds its line in the
-encoding of the file.
+The configuration, the ACL, the tokens, the keys, --token-file and all PEM files are
+refused in any other encoding. "tidemark token" and "tidemark keys add" write their line
+in the encoding of the file.
 
 The configuration is JSON, so write a path of Windows as "C:\\new" or "C:/new".
 "C:\new" has a newline, and is refused.
 
-The HTTP API takes only plain decimal numbers as parameters, and only UTF-8 as JSON.`
+tidemark warns of a misspelt TIDEMARK_ variable. "serve" and "config check" refuse each
+such variable that no command reads, and an empty or repeated setting.
+
+The HTTP API takes only UTF-8 as JSON.`
 
 // exit is the error of a command that has said everything already.
 type exit int
@@ -193,7 +197,7 @@ func (t *tool) dispatch(args []string) error {
 		return usageError(err)
 	}
 	t.json = grammar.JSON
-	if err := t.checkPaths(line.Selected()); err != nil {
+	if err := checkPaths(line.Selected()); err != nil {
 		return err
 	}
 	t.warnOfVariables(line.Selected())
@@ -204,7 +208,7 @@ func (t *tool) dispatch(args []string) error {
 type command interface{ Run(*tool) error }
 
 func newParser(grammar *commands, options ...kong.Option) *kong.Kong {
-	return kong.Must(grammar, append(append(humanForms(), options...),
+	return kong.Must(grammar, append(append(numberForms(), options...),
 		kong.Name("tidemark"),
 		kong.Description("A durable log for gRPC, HTTP and Kafka clients. To begin, run \"tidemark serve\"."),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 110}),

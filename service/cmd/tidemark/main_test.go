@@ -16,7 +16,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 )
 
@@ -175,7 +174,7 @@ func TestTheHelpExplainsEveryCommandAndFlag(t *testing.T) {
 
 func TestHelpInputPrintsTheFormsOfValuesAndFiles(t *testing.T) {
 	help := tidemark("help", "input").ok(t)
-	require.Contains(t, help, human.Forms)
+	require.Contains(t, help, "RFC 3339")
 	require.Contains(t, help, "PEM files")
 }
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/internal/textfile"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -78,7 +78,7 @@ func (r *remote) tlsConfig() (*tls.Config, error) {
 	}
 	config := new(tls.Config)
 	if r.CA != "" {
-		data, err := human.ReadFile(r.CA)
+		data, err := textfile.Read(r.CA)
 		if err != nil {
 			return nil, fmt.Errorf("--ca: %w", err)
 		}
@@ -97,11 +97,11 @@ func (r *remote) tlsConfig() (*tls.Config, error) {
 }
 
 func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	cert, err := human.ReadFile(certFile)
+	cert, err := textfile.Read(certFile)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	key, err := human.ReadFile(keyFile)
+	key, err := textfile.Read(keyFile)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
@@ -117,7 +117,7 @@ func (r *remote) token() (string, error) {
 }
 
 func readToken(flag, path string) (string, error) {
-	data, err := human.ReadFile(path)
+	data, err := textfile.Read(path)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", flag, err)
 	}

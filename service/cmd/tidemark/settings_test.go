@@ -146,9 +146,9 @@ func TestABadConfigurationIsAnError(t *testing.T) {
 		`{"listen": "8080"}`:            "want an address",
 		`{"data": "C:\new\tide"}`:       `control character: in a path, write \\`,
 		`{"data": "C:\data"}`:           `in a path, write \\`,
-		`{} {}`:                         "line 1: ",
-		"{\n\"name\": \"n\",\n}":        "line 3: ",
-		``:                              "unexpected end",
+		`{} {}`:                         "after top-level value",
+		"{\n\"name\": \"n\",\n}":        "line 2: ",
+		``:                              "the JSON is empty",
 		`null`:                          "want one JSON object",
 	} {
 		file := write(t, filepath.Join(t.TempDir(), "c.json"), content)
@@ -168,7 +168,6 @@ func FuzzConfig(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if values, err := parseConfig(data, flags); err == nil {
 			require.Less(t, len(values), len(flags))
-			require.LessOrEqual(t, len(repeatedKeys("c.json", data)), len(values))
 		}
 	})
 }

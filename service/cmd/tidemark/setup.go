@@ -17,6 +17,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/internal/auth"
 	"github.com/tidemark/tidemark/service/internal/auth/devcert"
+	"github.com/tidemark/tidemark/service/internal/textfile"
 )
 
 // The files of "certs dev".
@@ -151,7 +152,7 @@ func (c *tokenCommand) Run(t *tool) error {
 	if err != nil {
 		return err
 	}
-	if err := appendLine(c.Tokens, line, 0o640); err != nil {
+	if err := textfile.AppendLine(c.Tokens, line, 0o640); err != nil {
 		return err
 	}
 	return t.put(map[string]string{"token": token, "principal": "user:" + c.Name}, "%s", token)

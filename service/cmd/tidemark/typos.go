@@ -1,8 +1,10 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"runtime"
@@ -10,16 +12,16 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/agnivade/levenshtein"
 	"github.com/alecthomas/kong"
 
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/internal/auth"
 )
 
 // This file catches input that would be misread without a word.
 
-// checkPaths refuses a URL or a path on another host where the command wants a local one. It warns of a doubtful path.
-func (t *tool) checkPaths(command *kong.Node) error {
+// checkPaths applies checkLocal to each path of a command.
+func checkPaths(command *kong.Node) error {
 	values := slices.Clone(command.Positional)
 	for _, f := range command.Flags {
 		values = append(values, f.Value)
@@ -28,12 +30,24 @@ func (t *tool) checkPaths(command *kong.Node) error {
 		if kind := v.Tag.Get("predictor"); kind != "dir" && kind != "file" {
 			continue
 		}
-		if err := human.Local(v.Target.String()); err != nil && !v.Tag.Has("store") {
+		if err := checkLocal(v.Target.String()); err != nil && !v.Tag.Has("store") {
 			return fmt.Errorf("%s: %w", v.ShortSummary(), err)
 		}
-		if warning := human.PlaceWarning(v.Target.String()); warning != "" {
-			t.warn(v.ShortSummary() + ": " + warning)
-		}
+	}
+	return nil
+}
+
+// checkLocal refuses a URL, HOST:/PATH and ~/PATH. Each would become a directory below the working one.
+// The error does not quote the path, since a URL may have a password.
+func checkLocal(path string) error {
+	first, _, _ := strings.Cut(path, "/")
+	switch {
+	case strings.Contains(path, "://"):
+		return errors.New("got a URL, want a path on this machine")
+	case strings.HasSuffix(first, ":") && filepath.VolumeName(path) == "":
+		return errors.New("got HOST:/PATH, want a path on this machine. If you mean one, write ./ before it")
+	case first == "~":
+		return errors.New("only a shell expands ~: write the path in full. If you mean a directory with that name, write ./ before it")
 	}
 	return nil
 }
@@ -140,7 +154,9 @@ var knownVariables = sync.OnceValue(func() []string { return variablesOf(reflect
 
 // misspelt reports whether a name is close to the variable of a flag.
 func misspelt(name string) bool {
-	return slices.ContainsFunc(knownVariables(), func(known string) bool { return withinEdits(strings.ToUpper(name), known, 2) })
+	return slices.ContainsFunc(knownVariables(), func(known string) bool {
+		return levenshtein.ComputeDistance(strings.ToUpper(name), known) <= 2
+	})
 }
 
 // variablesOf returns the variables of the flags in a part of the grammar.
@@ -153,15 +169,4 @@ func variablesOf(grammar reflect.Type) (names []string) {
 		}
 	}
 	return names
-}
-
-// withinEdits reports whether adding, dropping or changing at most n bytes turns a into b.
-func withinEdits(a, b string, n int) bool {
-	switch {
-	case a == "" || b == "":
-		return len(a)+len(b) <= n
-	case a[0] == b[0]:
-		return withinEdits(a[1:], b[1:], n)
-	}
-	return n > 0 && (withinEdits(a[1:], b, n-1) || withinEdits(a, b[1:], n-1) || withinEdits(a[1:], b[1:], n-1))
 }

@@ -1,31 +1,31 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
 	"reflect"
-	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
 	"github.com/dustin/go-humanize"
+	"github.com/xhit/go-str2duration/v2"
 
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/client"
 )
 
-// humanForms makes all integers and durations of the grammar accept the forms of package human, from
-// any source. By itself, kong reads 010 as octal.
-func humanForms() []kong.Option {
-	options := []kong.Option{kong.TypeMapper(reflect.TypeFor[time.Duration](), mapText("duration", func(text string, v reflect.Value) error {
-		d, err := human.Duration(text)
-		v.SetInt(int64(d))
-		return err
-	}))}
-	for kind := reflect.Int; kind <= reflect.Uint64; kind++ {
-		options = append(options, kong.KindMapper(kind, mapText("number", setInteger)))
+// numberForms sets how kong reads all integers and durations, from any source. By itself, it reads 010 as
+// octal, and knows no days.
+func numberForms() []kong.Option {
+	options := []kong.Option{kong.TypeMapper(reflect.TypeFor[time.Duration](), mapText("duration", setDuration))}
+	for kind := reflect.Int; kind <= reflect.Int64; kind++ {
+		options = append(options, kong.KindMapper(kind, mapText("number", setInt)))
+	}
+	for kind := reflect.Uint; kind <= reflect.Uint64; kind++ {
+		options = append(options, kong.KindMapper(kind, mapText("number", setUint)))
 	}
 	return options
 }
@@ -40,29 +40,52 @@ func mapText(what string, set func(string, reflect.Value) error) kong.MapperFunc
 	}
 }
 
-func setInteger(text string, v reflect.Value) error {
-	unused := 64 - v.Type().Bits()
-	if v.CanUint() {
-		n, err := human.Uint(text, uint64(math.MaxUint64)>>unused)
-		v.SetUint(n)
-		return err
+func setInt(text string, v reflect.Value) error {
+	n, err := strconv.ParseInt(text, 10, v.Type().Bits())
+	if err != nil {
+		return fmt.Errorf("got %q, want a whole number of at most %d", text, int64(math.MaxInt64)>>(64-v.Type().Bits()))
 	}
-	n, err := human.Int(text, int64(math.MinInt64)>>unused, int64(math.MaxInt64)>>unused)
 	v.SetInt(n)
+	return nil
+}
+
+func setUint(text string, v reflect.Value) error {
+	n, err := strconv.ParseUint(text, 10, v.Type().Bits())
+	if err != nil {
+		return fmt.Errorf("got %q, want a whole number from 0 to %d", text, uint64(math.MaxUint64)>>(64-v.Type().Bits()))
+	}
+	v.SetUint(n)
+	return nil
+}
+
+func setDuration(text string, v reflect.Value) error {
+	d, err := parseDuration(text)
+	v.SetInt(int64(d))
 	return err
 }
+
+func parseDuration(text string) (time.Duration, error) {
+	d, err := str2duration.ParseDuration(text)
+	if err != nil {
+		return 0, fmt.Errorf("got %q, want a duration such as 90s, 12h or 7d, of at most 292 years", text)
+	}
+	return d, nil
+}
+
+func parseOffset(text string) (uint64, error) { return strconv.ParseUint(text, 10, 63) }
 
 // size is a number of bytes, written as 4096, 10MB or 1GiB.
 type size int64
 
-func (s *size) UnmarshalText(text []byte) error { return s.read(human.Size, text) }
-
-func (s *size) read(parse func(string) (int64, error), text []byte) error {
-	n, err := parse(string(text))
-	if err != nil {
-		return err
-	} else if n > math.MaxInt64/8 { // the server multiplies budgets
-		return fmt.Errorf("got %q, want a size below 1EiB", text)
+func (s *size) UnmarshalText(text []byte) error {
+	n, err := humanize.ParseBytes(string(text))
+	switch {
+	case bytes.ContainsRune(text, ','): // ParseBytes reads 1,5GB as 15 GB
+		return fmt.Errorf("got %q, but a comma may mark decimals or thousands: write 1.5 or 1500", text)
+	case err != nil || n > math.MaxInt64/8: // the server multiplies budgets
+		return fmt.Errorf("got %q, want a size below 1EiB, such as 4096, 10MB or 1GiB", text)
+	case n < 1000 && bytes.ContainsRune(text, '.'): // 500.000 would be 500 bytes, and 0.5 no limit
+		return fmt.Errorf("got %q, which is below 1kB: write a whole number of bytes, or a larger unit", text)
 	}
 	*s = size(n)
 	return nil
@@ -73,7 +96,10 @@ func (s size) String() string { return humanize.IBytes(uint64(s)) }
 // rate is a number of bytes a second, written as a size or as 50MiB/s.
 type rate size
 
-func (r *rate) UnmarshalText(text []byte) error { return (*size)(r).read(human.Rate, text) }
+func (r *rate) UnmarshalText(text []byte) error {
+	// 50Mb/s may mean bits, so it stays an error.
+	return (*size)(r).UnmarshalText(bytes.Replace(text, []byte("B/s"), []byte("B"), 1))
+}
 
 // rateOrOff is a rate, or "off" for 0.
 type rateOrOff rate
@@ -92,12 +118,18 @@ type space struct {
 	percent float64
 }
 
-func (s *space) UnmarshalText(text []byte) (err error) {
-	if *s = (space{}); !strings.Contains(string(text), "%") {
+func (s *space) UnmarshalText(text []byte) error {
+	*s = space{}
+	number, isPercent := strings.CutSuffix(string(text), "%")
+	if !isPercent {
 		return s.bytes.UnmarshalText(text)
 	}
-	s.percent, err = human.Percent(string(text))
-	return err
+	percent, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
+	if err != nil || math.IsNaN(percent) || percent < 0 || percent > 100 {
+		return fmt.Errorf("got %q, want a percentage from 0%% to 100%%, such as 2.5%%", text)
+	}
+	s.percent = percent
+	return nil
 }
 
 // place is an offset, or "earliest".
@@ -109,30 +141,30 @@ type place struct {
 func (p *place) UnmarshalText(text []byte) error {
 	if string(text) == "earliest" {
 		p.start = client.Earliest()
-	} else if offset, err := human.Uint(string(text), math.MaxInt64); err == nil {
+	} else if offset, err := parseOffset(string(text)); err == nil {
 		p.start = client.From(offset)
 		p.isOffset = true
 	} else {
-		return fmt.Errorf(`%w, as an offset, or "earliest"`, err)
+		return fmt.Errorf(`got %q, want an offset or "earliest"`, text)
 	}
 	return nil
 }
 
-// moment is a time, or a period before now.
+// moment is a time in RFC 3339, or a period before now.
 type moment struct{ time time.Time }
 
-var likePeriod = regexp.MustCompile(`^[\d.,]+ ?\pL[^:]*$`)
-
-func (m *moment) UnmarshalText(text []byte) (err error) {
+func (m *moment) UnmarshalText(text []byte) error {
 	var ago period
-	if err = ago.UnmarshalText(text); err == nil {
+	if err := ago.UnmarshalText(text); err == nil {
 		m.time = time.Now().Add(-time.Duration(ago))
-	} else if !likePeriod.Match(text) {
-		if m.time, err = human.Time(string(text)); err != nil {
-			return advise(err, "A duration such as 15m means so long ago.")
-		}
+		return nil
 	}
-	return err
+	at, err := time.Parse(time.RFC3339, string(text))
+	if err != nil {
+		return fmt.Errorf("got %q, want a time with seconds and a zone, such as 2026-01-31T12:00:00Z, or a duration before now, such as 15m", text)
+	}
+	m.time = at
+	return nil
 }
 
 // period is a duration that is not negative.
@@ -141,7 +173,7 @@ type period time.Duration
 const day = 24 * time.Hour
 
 func (p *period) UnmarshalText(text []byte) error {
-	switch d, err := human.Duration(string(text)); {
+	switch d, err := parseDuration(string(text)); {
 	case err != nil:
 		return err
 	case d < 0:
