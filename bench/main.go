@@ -108,7 +108,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/tidemark/tidemark/bench/load"
+	"github.com/tidemark/tidemark/bench/internal/load"
 	"github.com/tidemark/tidemark/wal"
 )
 

@@ -13,7 +13,7 @@ import (
 	"gonum.org/v1/plot/vg/draw"
 	"gonum.org/v1/plot/vg/vgsvg"
 
-	"github.com/tidemark/tidemark/bench/load"
+	"github.com/tidemark/tidemark/bench/internal/load"
 )
 
 // chart writes an SVG file with the throughput of durable appends relative to the disk, for

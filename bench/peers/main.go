@@ -21,7 +21,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/tidemark/tidemark/bench/load"
+	"github.com/tidemark/tidemark/bench/internal/load"
 	"github.com/tidemark/tidemark/wal"
 )
 

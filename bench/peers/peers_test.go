@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidemark/tidemark/bench/load"
+	"github.com/tidemark/tidemark/bench/internal/load"
 	"github.com/tidemark/tidemark/wal"
 )
 

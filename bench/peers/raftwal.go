@@ -9,7 +9,7 @@ import (
 	raftwal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/metadb"
 
-	"github.com/tidemark/tidemark/bench/load"
+	"github.com/tidemark/tidemark/bench/internal/load"
 )
 
 // raftWAL is the log of HashiCorp for raft. Its StoreLogs holds a lock during the write and the

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tidwall/wal"
 
-	"github.com/tidemark/tidemark/bench/load"
+	"github.com/tidemark/tidemark/bench/internal/load"
 )
 
 // tidwall is a log without checksums. Its Write holds a lock during the write and the fsync.

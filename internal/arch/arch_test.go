@@ -76,8 +76,8 @@ var diagram = []row{
 	{"examples/kv", "examples/kv/internal/killtest examples/kv/internal/engine wal wal/archive wal/files wal/machine"},
 	{"examples/kv/internal/killtest", "examples/kv/internal/engine wal wal/machine"},
 	{"examples/kv/internal/engine", "wal wal/machine"},
-	{"bench", "bench/load wal internal/vfs"},
-	{"bench/load", "wal wal/archive wal/streams internal/testkit/rounds"},
+	{"bench", "bench/internal/load wal internal/vfs"},
+	{"bench/internal/load", "wal wal/archive wal/streams internal/testkit/rounds"},
 	{"fuzz/world", "wal"},
 	{"fuzz", ""},
 	{"internal/testkit/combined", core}, // for tests
@@ -171,7 +171,7 @@ var diagram = []row{
 //
 // An entry is a package, a package with all packages below it (x/...), or a pattern of file names.
 var restricted = map[string]string{
-	"os":              "internal/vfs/... internal/format/codec/key.go internal/testkit/child internal/human internal/testkit/manual internal/testkit/need internal/testkit/sample internal/testkit/sampledisk internal/testkit/scale internal/testkit/thindisk wal/files wal/archive internal/testkit/combined fuzz/mutants " + programs,
+	"os":              "internal/vfs/... internal/format/codec/key.go internal/testkit/child internal/human internal/testkit/manual internal/testkit/need internal/testkit/rounds/machine.go internal/testkit/sample internal/testkit/sampledisk internal/testkit/scale internal/testkit/thindisk wal/files wal/archive internal/testkit/combined fuzz/mutants " + programs,
 	"sync":            "wal/... internal/detach internal/format/codec internal/testkit/codectest internal/spin internal/testkit/storetest internal/testkit/combined internal/testkit/oracle internal/vfs/... fuzz/... " + programs,
 	"sync/atomic":     "wal/... internal/detach internal/format/codec internal/testkit/combined internal/vfs/... fuzz/... index " + programs,
 	"reflect":         "wal/machine/options.go fuzz/... " + programs,

@@ -207,7 +207,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tidemark/tidemark/bench/load"
 	"github.com/tidemark/tidemark/internal/testkit/rounds"
 	"github.com/tidemark/tidemark/service/bench/internal/peer"
 	"github.com/tidemark/tidemark/wal/files"
@@ -305,7 +304,7 @@ func (p plan) run(ctx context.Context, w io.Writer) error {
 		return err
 	}
 
-	fmt.Fprintln(w, load.Machine(p.dir))
+	fmt.Fprintln(w, rounds.Machine(p.dir))
 	return table(ctx, w, bin, root)
 }
 

@@ -24,7 +24,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidemark/tidemark/bench/load"
+	"github.com/tidemark/tidemark/internal/testkit/rounds"
 )
 
 const allParts = "rate,save,replay,growth,map,queue"
@@ -78,7 +78,7 @@ func (p plan) run(names []string) error {
 			return fmt.Errorf("-parts has %q, want some of %s", name, allParts)
 		}
 	}
-	fmt.Fprintf(p.out, "%s\nEach row compares two medians. The quartiles of their ratio are in brackets.\n", load.Machine(p.dir))
+	fmt.Fprintf(p.out, "%s\nEach row compares two medians. The quartiles of their ratio are in brackets.\n", rounds.Machine(p.dir))
 	for _, name := range names {
 		one := p
 		one.rounds = cmp.Or(p.rounds, parts[name].rounds)

@@ -37,7 +37,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tidemark/tidemark/bench/load"
 	"github.com/tidemark/tidemark/internal/testkit/rounds"
 	"github.com/tidemark/tidemark/service/bench/internal/peer"
 )
@@ -99,7 +98,7 @@ func (p plan) run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(w, load.Machine(p.dir))
+	fmt.Fprintln(w, rounds.Machine(p.dir))
 	return errors.Join((&soak{plan: p, server: server, out: w}).run(ctx), server.Stop())
 }
 

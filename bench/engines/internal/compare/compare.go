@@ -15,7 +15,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidemark/tidemark/bench/load"
 	"github.com/tidemark/tidemark/internal/testkit/rounds"
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -69,7 +68,7 @@ func (p Plan) Run(w io.Writer, tables ...Table) error {
 	}
 	fmt.Fprintf(w, "%s\nMedians of %d rounds of %v. "+
 		"In brackets: how many times as fast the first column is, and the quartiles of that.\n",
-		load.Machine(p.Dir), p.Rounds, p.For)
+		rounds.Machine(p.Dir), p.Rounds, p.For)
 	err = fmt.Errorf("-run: no row matches %q", p.Rows)
 	for _, t := range tables {
 		head := fmt.Sprintf("\n| %s | %s |\n|---|%s\n", t.Unit, strings.Join(t.Targets, " | "),

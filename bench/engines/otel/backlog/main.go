@@ -22,7 +22,7 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/tidemark/tidemark/bench/load"
+	"github.com/tidemark/tidemark/internal/testkit/rounds"
 )
 
 const (
@@ -60,7 +60,7 @@ func compare() error {
 	if *itemSize < 1 || *small < 200 || *large < *small {
 		return errors.New("want -item above 0, -small at least 200, and -large at least -small")
 	}
-	fmt.Printf("%s\nItems of %d bytes.\n\n", load.Machine(*dir), *itemSize)
+	fmt.Printf("%s\nItems of %d bytes.\n\n", rounds.Machine(*dir), *itemSize)
 	fmt.Println("| queue | backlog, MiB | read, MiB | peak resident, MiB | start, ms |\n|---|---|---|---|---|")
 	var missed error
 	for _, name := range []string{plain, extension} {

@@ -24,7 +24,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidemark/tidemark/bench/load"
 	"github.com/tidemark/tidemark/internal/testkit/rounds"
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -78,7 +77,7 @@ func compare() error {
 		ratios[store] = rounds.Ratios(rates[ours], rates[store])
 	}
 
-	fmt.Printf("%s\nMedians of %d rounds of %v. In brackets: the range.\n\n", load.Machine(*dir), *roundCount, *duration)
+	fmt.Printf("%s\nMedians of %d rounds of %v. In brackets: the range.\n\n", rounds.Machine(*dir), *roundCount, *duration)
 	fmt.Println("| store | items/s | Tidemark is this many times as fast | syncs an item | bytes written per byte |")
 	fmt.Println("|---|---|---|---|---|")
 	for _, s := range stores {

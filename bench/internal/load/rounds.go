@@ -59,7 +59,7 @@ type Measured struct {
 // Run measures all targets with all workloads. In each round the targets take turns in a new
 // random order, each in an empty directory. The disk is measured before and after them.
 func Run(p Plan) (*Report, error) {
-	rep := &Report{Machine: Machine(p.Dir), When: time.Now(), Gaps: map[string][]string{}}
+	rep := &Report{Machine: rounds.Machine(p.Dir), When: time.Now(), Gaps: map[string][]string{}}
 	for _, t := range p.Targets {
 		rep.Targets = append(rep.Targets, t.Name)
 		rep.Gaps[t.Name] = t.Gaps

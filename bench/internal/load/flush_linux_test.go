@@ -29,7 +29,7 @@ import (
 // The blocks of all files were written before. The ways take turns. The figures are medians: the
 // records a second, relative to one file, and the flushes of the device for n records.
 //
-//	TMPDIR=DIR go test ./bench/load -run - -bench Flush -benchtime 15x
+//	TMPDIR=DIR go test ./bench/internal/load -run - -bench Flush -benchtime 15x
 //
 // Tidemark offers wal/streams and wal/journal instead of a shared flush, for these reasons:
 //
