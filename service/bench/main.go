@@ -121,8 +121,6 @@
 //
 // The flag -minimal adds another ceiling. That broker appends each request to one file, and answers
 // after a shared sync. It serves no reads. Only with -checks does it check and hash the batches.
-// With -files, two such brokers give each partition its own file, as Tidemark's format demands. One syncs
-// these files before it answers. The other syncs a journal, and the files after each 128 MiB.
 //
 // Apache Kafka runs in KRaft mode with its default settings: see apache.go. Maven gets it once, into
 // tidemark-apache in the user's cache directory. Each number of partitions has one topic without a
@@ -233,7 +231,6 @@ type plan struct {
 	backoff    time.Duration // of Apache Kafka, while the last transaction of a producer ends; 0: its default
 	minimal    bool          // measure the minimal broker too
 	checks     bool          // it checks and hashes the batches
-	files      bool          // it has a file for each partition
 	ceiling    string        // a directory on a tmpfs; "": none
 	baseline   string        // another tidemark program; "": none
 	svg        string        // the file for the chart; "": none
@@ -262,7 +259,6 @@ func main() {
 	flag.BoolVar(&p.flush, "flush", true, "with -scale rates, measure a single Apache Kafka also with flush.messages=1")
 	flag.BoolVar(&p.minimal, "minimal", false, "with -scale rates, also measure a broker that only writes and syncs its requests")
 	flag.BoolVar(&p.checks, "checks", false, "with -minimal, that broker also checks and hashes each batch, as Tidemark must")
-	flag.BoolVar(&p.files, "files", false, "with -minimal, that broker has a file for each partition, with and without a journal")
 	flag.StringVar(&p.baseline, "baseline", "", "with -scale rates, another tidemark `program` to compare with")
 	flag.StringVar(&p.ceiling, "ceiling", "", "with -scale rates, also measure Tidemark in this `directory` on a tmpfs, where a sync costs nothing")
 	flag.StringVar(&p.svg, "svg", "", "with -scale rates, draw a chart into this `file`")

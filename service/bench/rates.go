@@ -25,8 +25,6 @@ const (
 	narrow       = "Tidemark with one partition" // beside a column that has its own heat
 	ceiling      = "Tidemark in memory"
 	minimal      = "the minimal broker"
-	withJournal  = "the minimal broker with files and a journal"
-	withSyncs    = "the minimal broker with synced files"
 	apache       = "Kafka, no sync"
 	syncedApache = "Kafka, flush.messages=1"
 )
@@ -204,18 +202,18 @@ func (p plan) hold(ctx context.Context, c *contest, kafka *brokers, bin, dir str
 			return err
 		}
 	}
-	for _, m := range p.minimalBrokers(c) {
-		home := filepath.Join(dir, "minimal-"+m.files)
+	if p.minimal && c.servers == 1 {
+		home := filepath.Join(dir, "minimal")
 		if err := os.Mkdir(home, 0o700); err != nil {
 			return err
 		}
-		broker, err := peer.Start(home, filepath.Join(bin, "minimal"), fmt.Sprint("-checks=", p.checks), "-files="+m.files)
+		broker, err := peer.Start(home, filepath.Join(bin, "minimal"), fmt.Sprint("-checks=", p.checks))
 		if err != nil {
 			return err
 		}
 		broker.Kafka = broker.Address
 		running = append(running, broker)
-		if err := enterAll(m.name, peer.Group{broker}, nil); err != nil {
+		if err := enterAll(minimal, peer.Group{broker}, nil); err != nil {
 			return err
 		}
 	}
@@ -245,19 +243,6 @@ func (p plan) hold(ctx context.Context, c *contest, kafka *brokers, bin, dir str
 		return err
 	}
 	return kafka.clear(ctx)
-}
-
-// minimalBroker is an entrant's name, and its flag -files.
-type minimalBroker struct{ name, files string }
-
-func (p plan) minimalBrokers(c *contest) []minimalBroker {
-	switch {
-	case !p.minimal || c.servers > 1:
-		return nil
-	case p.files:
-		return []minimalBroker{{withJournal, "journal"}, {withSyncs, "each"}}
-	}
-	return []minimalBroker{{minimal, "one"}}
 }
 
 func (c *contest) enter(ctx context.Context, name string, group peer.Group, column int, settings map[string]*string) error {

@@ -80,7 +80,7 @@ func (c *contest) print(w io.Writer, partitions []int) {
 	fmt.Fprintln(w)
 	line(c.title+"; partitions:", ours, func(_ *entrant, n int) string { return fmt.Sprint(n) })
 	fmt.Fprintf(w, "|%s\n", strings.Repeat("---|", 1+len(partitions)))
-	for _, server := range []string{ours, baseline, ceiling, minimal, withJournal, withSyncs, apache, syncedApache} {
+	for _, server := range []string{ours, baseline, ceiling, minimal, apache, syncedApache} {
 		medians(server+", records/s", server, turn.rate)
 	}
 	line("to one partition", ours, func(e *entrant, n int) string {
@@ -92,19 +92,15 @@ func (c *contest) print(w io.Writer, partitions []int) {
 		return e.ratio(c.narrowBeside(n), turn.rate, bar{})
 	})
 	line("ceiling: in memory, to "+apache, ceiling, func(e *entrant, n int) string { return e.ratio(c.find(apache, n), turn.rate, bar{}) })
-	for _, broker := range []string{minimal, withJournal, withSyncs} {
-		line("ceiling: "+broker+", to "+apache, broker, func(e *entrant, n int) string {
-			return e.ratio(c.find(apache, n), turn.rate, bar{})
-		})
-		versus("to "+broker, broker, turn.rate, func(int) bar { return bar{} })
-	}
+	line("ceiling: "+minimal+", to "+apache, minimal, func(e *entrant, n int) string { return e.ratio(c.find(apache, n), turn.rate, bar{}) })
+	versus("to "+minimal, minimal, turn.rate, func(int) bar { return bar{} })
 	versus("to the baseline", baseline, turn.rate, func(int) bar { return bar{">=", 0.95} })
 	if !c.pipelined {
 		versus("p50 to the baseline", baseline, turn.median, func(int) bar { return bar{"<=", 1.05} })
 		medians("p50, ms", ours, turn.median)
 		medians("p99, ms", ours, turn.tail)
 	}
-	for _, server := range []string{ours, baseline, ceiling, minimal, withJournal, withSyncs, apache} {
+	for _, server := range []string{ours, baseline, ceiling, minimal, apache} {
 		medians(server+", CPU a record, µs", server, turn.cost)
 		medians(server+", processors busy, %", server, func(t turn) float64 { return t.busy * 100 })
 	}

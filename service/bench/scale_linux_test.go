@@ -29,7 +29,7 @@ func TestTablesOfManyPartitionsRun(t *testing.T) {
 	}
 	t.Run("rates", func(t *testing.T) {
 		t.Parallel()
-		p := plan{scale: "rates", only: "^(closed|pipelined|large)", partitions: []int{1, 3}, minimal: true,
+		p := plan{scale: "rates", only: "^(closed|pipelined|large)", partitions: []int{1, 3}, minimal: true, checks: true,
 			ceiling: t.TempDir(), baseline: filepath.Join(bin, "tidemark"), svg: filepath.Join(t.TempDir(), "chart.svg")}
 		run(t, p, `to one partition \|  \| \d`, `on the disk \| \d`, `p50 to the baseline \| \d`, `bytes written a byte \| \d`,
 			`to the minimal broker \| \d`, `processors busy, % \| \d`)
@@ -40,11 +40,6 @@ func TestTablesOfManyPartitionsRun(t *testing.T) {
 		}
 		require.NoError(t, xml.Unmarshal(picture, &svg))
 		require.Len(t, svg.Lines, 2)
-	})
-	t.Run("files", func(t *testing.T) {
-		t.Parallel()
-		p := plan{scale: "rates", only: "^pipelined", partitions: []int{3}, minimal: true, checks: true, files: true}
-		run(t, p, `with files and a journal \| \d`, `with synced files \| \d`)
 	})
 	t.Run("life", func(t *testing.T) {
 		t.Parallel()

@@ -1,6 +1,6 @@
 // Minimal does the least that a durable Kafka broker must do, for "go run ./bench -scale rates -minimal". It appends the
 // bytes of each produce request to one file, and answers after a shared sync. It serves no reads.
-// Without -checks, it checks nothing. With -files, each partition gets its own file.
+// Without -checks, it checks nothing.
 package main
 
 import (
@@ -19,14 +19,11 @@ import (
 	"github.com/tidemark/tidemark/service/internal/entry"
 )
 
-var (
-	checks = flag.Bool("checks", false, "check and hash each batch")
-	files  = flag.String("files", "one", "one: a shared file; each: a file for each partition; journal: both")
-)
+var checks = flag.Bool("checks", false, "check and hash each batch")
 
 func main() {
 	flag.Parse()
-	s := newStore(*files)
+	s := newStore()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		log.Fatal(err)
@@ -83,7 +80,7 @@ func serve(conn net.Conn, b *broker, s *store) error {
 			if err := check(produce); err != nil {
 				return err
 			}
-			a.durable = s.append(frame, produce)
+			a.durable = s.append(frame)
 		}
 		answers <- a
 	}
