@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"time"
 
@@ -10,8 +11,8 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/edit"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/text"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -24,9 +25,9 @@ newline. If there is no log in DIR, append creates one. It returns when all line
 are durable, and prints their LSNs and the rate. If it fails, it says how many
 lines are durable. A line has at most 16 MiB.
 
-append drops a byte-order mark, and turns UTF-16 into UTF-8. If all lines end in
-CRLF, it drops the CR. It reports each of these on the standard error. In a pipe,
-the first lines decide: if they end in CRLF, a later line without CR is an error.
+A line ends in LF or CRLF. append drops a byte-order mark at the start, and turns
+UTF-16 with that mark into UTF-8. All other bytes stay as they are. For binary
+lines, pass -raw.
 
 append opens the log for writing. So it repairs what a crash has left, and fails
 if another program has the log open for writing. It refuses a set of streams, a
@@ -66,8 +67,7 @@ func runAppend(ctx context.Context, out printer, log content.Log, stdin *input, 
 	if err := edit.MayAppend(ctx, log); err != nil {
 		return err
 	}
-	in := &human.Lines{In: stdin, Max: wal.DefaultMaxRecordSize}
-	in.File, _ = stdin.in.(*os.File)
+	var in io.Reader = stdin
 	f.Name = "standard input"
 	if len(files) > 0 {
 		f.Name = files[0]
@@ -76,14 +76,13 @@ func runAppend(ctx context.Context, out printer, log content.Log, stdin *input, 
 			return err
 		}
 		defer file.Close()
-		in.In = file
-		in.File = file
+		in = file
 	}
-	in.Note = func(text string) { out.warn("%s: %s (-raw keeps the exact bytes)", f.Name, text) }
+	lines := text.Lines
 	if f.raw {
-		in.Form = human.Raw
+		lines = text.RawLines
 	}
-	done, err := edit.Append(log, in, f.AppendOptions)
+	done, err := edit.Append(log, lines(in), f.AppendOptions)
 	if done == nil {
 		return err
 	}

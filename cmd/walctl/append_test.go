@@ -37,9 +37,9 @@ func TestAppendThatFailsSaysWhatIsDurable(t *testing.T) {
 		fault memfs.Fault
 		says  string
 	}{
-		"line too long": {"append log -segment-size 8192", io.MultiReader(strings.NewReader("a\nb\n"), io.LimitReader(zeros{}, wal.DefaultMaxRecordSize+1)),
+		"line too long": {"append -raw log -segment-size 8192", io.MultiReader(strings.NewReader("a\nb\n"), io.LimitReader(zeros{}, wal.DefaultMaxRecordSize+1)),
 			memfs.Fault{At: -1}, "standard input, line 3: longer than 16777216 bytes; durable so far: 2 lines, records 1 to 2"},
-		"input fails": {"append log -segment-size 8192", io.MultiReader(strings.NewReader("a\nb\nc\n"), failing{}),
+		"input fails": {"append log -segment-size 8192", io.MultiReader(strings.NewReader("a\nb\nc\nhalf"), failing{}),
 			memfs.Fault{At: -1}, "line 4: the cable is out; durable so far: 3 lines, records 1 to 3"},
 		"sync fails": {"append log -segment-size 8192", strings.NewReader("a\n"),
 			memfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == vfs.Sync && c.Name == path(1) }}, "durable so far: 0 lines"},
@@ -87,30 +87,4 @@ func TestAppendReadsAFile(t *testing.T) {
 	fsys := memfs.NewMem()
 	require.Contains(t, walctl(fsys, "", "append", dir, file).out, "durable: records 1 to 2; 2 B in ")
 	require.Equal(t, 0, walctl(fsys, "", "verify", dir).exit)
-}
-
-func TestAppendReadsWindowsTextAndSaysSo(t *testing.T) {
-	for _, c := range []struct{ flag, text, want, says string }{
-		{"-raw=false", "\uFEFFa\r\nb\r\n", "ab", "(?s)^walctl: standard input: .*mark.*CRLF.*-raw"},
-		{"-raw=false", "\xff\xfea\x00\n\x00b\x00", "ab", "UTF-16"},
-		{"-raw=false", "a\x00\n\x00b\x00", "", "line 1: .*UTF-16.*-raw"},
-		{"-raw", "\uFEFFa\r\nb\r\n", "\uFEFFa\rb\r", "^$"},
-	} {
-		fsys := memfs.NewMem()
-		require.Regexp(t, c.says, walctl(fsys, c.text, "append", "-segment-size=8KiB", c.flag, dir).errors)
-		require.Equal(t, c.want, walctl(fsys, "", "cat", dir, "1", "2").out)
-	}
-}
-
-func TestAppendSearchesAFileToItsEnd(t *testing.T) {
-	name, line := filepath.Join(t.TempDir(), "lines"), strings.Repeat("x", 70_000)+"\r\n"
-	require.NoError(t, os.WriteFile(name, []byte("a\r\n"+line+"b\n"), 0o600))
-	for _, args := range [][]string{{dir, name}, {dir}} {
-		stdin, fsys := must(os.Open(name)), memfs.NewMem()
-		var out strings.Builder
-		exit := runOn(t.Context(), fsys, append([]string{"append", "-segment-size=128KiB"}, args...), stdin, &out, &out)
-		require.NoError(t, stdin.Close())
-		require.Zero(t, exit, out.String())
-		require.Equal(t, "a\r", walctl(fsys, "", "cat", dir, "1").out)
-	}
 }

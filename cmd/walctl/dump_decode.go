@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -11,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/text"
 )
 
 // decoder runs the program of -decode, which gets the data of each record as a line in hexadecimal
@@ -107,18 +108,15 @@ func (d *decoder) put(v fmt.Stringer) error {
 
 // print prints the output in its order.
 func (d *decoder) print(out io.Reader) error {
-	answers, _, err := human.Decode(out)
-	if err != nil {
-		return err
-	}
+	answers := bufio.NewReader(text.Reader(out))
 	for w := range d.queue {
 		if w.record != nil {
-			text, err := answers.ReadString('\n')
-			if err != nil && text == "" {
+			line, err := answers.ReadString('\n')
+			if err != nil && line == "" {
 				return fmt.Errorf("no line for record %d", w.record.LSN)
 			}
-			text = strings.TrimRight(text, "\r\n")
-			w.record.Decoded = &text
+			line = strings.TrimRight(line, "\r\n")
+			w.record.Decoded = &line
 			w.v = *w.record
 		}
 		if err := d.printLine(w.v); err != nil {

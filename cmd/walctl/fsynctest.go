@@ -133,7 +133,7 @@ func measureDisk(ctx context.Context, show progress.Display, dir string, d time.
 	}
 	bar := show.Start("", 0)
 	defer bar.End()
-	next := func(what string) { bar.Show("measuring: " + what) }
+	next := func(what string) { bar.Describe("measuring: " + what) }
 	all, err := probe.Measure(ctx, dir, d, next)
 	if err != nil {
 		return r, err

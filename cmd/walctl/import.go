@@ -37,9 +37,9 @@ A batch that is not complete is left out, unless you pass -renumber. If IN ends 
 import refuses an IN that was cut off. JSON may lack both the first and the last line
 of an export, but not just one. Then import cannot notice a cut. A filter must keep the
 other lines without "data": they have the metas, the gaps, the snapshot, and compressed
-or encrypted records. JSON may be in UTF-8 or UTF-16. It may have a byte-order mark,
-CRLF and blank lines. import refuses a field that it does not know, and a line with
-more than one record, meta or gap.
+or encrypted records. JSON may have CRLF, blank lines and a byte-order mark. With that
+mark it may be in UTF-16. import refuses a field that it does not know, and a line
+with more than one record, meta or gap.
 
 A set of streams needs all its LSNs. So import refuses the flags above, and fills each
 gap with empty records. The set takes them for damaged ones. Run "walctl verify" on the

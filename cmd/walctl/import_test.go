@@ -281,7 +281,7 @@ func TestImportGivesNoLowerLSNsSilently(t *testing.T) {
 			{saved, "-from 1", "the input lacks records 1 to 2"},
 			{saved, "-from 3 -partial -json", `"left_out":0}`},
 			{without(`"end"`), "-partial", "The input was cut off"},
-			{"\xff\xfe{\x00\"", "-partial -json", `"cut":true`},
+			{"\xff\xfe{\x00\"\x00", "-partial -json", `"cut":true`},
 		} {
 			require.Contains(t, walctl(memfs.NewMem(), c.in, strings.Fields("import - copy "+c.flags)...).out, c.want)
 		}

@@ -1,16 +1,15 @@
 package edit
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -42,7 +41,7 @@ type Appended struct {
 
 // Append appends each line of in as a record, and creates the log if there is none. The result has the durable
 // records, also after an error. It is nil if the log could not be opened.
-func Append(log content.Log, in *human.Lines, o AppendOptions) (*Appended, error) {
+func Append(log content.Log, in *bufio.Scanner, o AppendOptions) (*Appended, error) {
 	strict, err := log.Keys.StrictCodec()
 	if err != nil {
 		return nil, err
@@ -70,10 +69,14 @@ type appender struct {
 }
 
 // appendLines appends every line of in. It does not wait until they are durable.
-func (a *appender) appendLines(in *human.Lines) error {
+func (a *appender) appendLines(in *bufio.Scanner) error {
 	var b wal.Batch
-	line, err := in.Next()
-	for ; err == nil; line, err = in.Next() {
+	in.Buffer(make([]byte, 64<<10), wal.DefaultMaxRecordSize+len("\r\n"))
+	for in.Scan() && in.Err() == nil { // after a failed read, Scan would return the part of a line
+		line := in.Bytes()
+		if len(line) > wal.DefaultMaxRecordSize {
+			return a.tooLong()
+		}
 		a.lines++
 		a.bytes += int64(len(line))
 		b.Add(line)
@@ -83,15 +86,20 @@ func (a *appender) appendLines(in *human.Lines) error {
 			}
 		}
 	}
-	if errors.Is(err, human.ErrTooLong) {
-		return fmt.Errorf("append: %s, line %d: longer than %d bytes", a.opts.Name, a.lines+1, wal.DefaultMaxRecordSize)
-	} else if err != io.EOF {
-		return fmt.Errorf("append: %s, line %d: %w", a.opts.Name, a.lines+1, human.Advise(err, "-raw"))
+	switch err := in.Err(); {
+	case errors.Is(err, bufio.ErrTooLong):
+		return a.tooLong()
+	case err != nil:
+		return fmt.Errorf("append: %s, line %d: %w", a.opts.Name, a.lines+1, err)
 	}
 	if b.Len() > 0 {
 		return a.appendBatch(&b)
 	}
 	return nil
+}
+
+func (a *appender) tooLong() error {
+	return fmt.Errorf("append: %s, line %d: longer than %d bytes", a.opts.Name, a.lines+1, wal.DefaultMaxRecordSize)
 }
 
 func (a *appender) appendBatch(b *wal.Batch) error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark/tidemark/adapter/compress"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/text"
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -28,7 +29,7 @@ type Ring struct {
 func Open(path string) (*Ring, error) {
 	r := &Ring{path: path}
 	if path != "" {
-		r.read = codec.KeyFile(path)
+		r.read = codec.DecodedKeyFile(path, text.Decode)
 	}
 	var err error
 	r.codec, err = codec.New(r.read, compress.Off(), true)

@@ -2,15 +2,17 @@
 package progress
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"sync"
 	"time"
 
+	"github.com/schollz/progressbar/v3"
+	"golang.org/x/term"
+
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
-	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/vfs"
 )
 
@@ -20,17 +22,12 @@ const Step = 200 * time.Millisecond
 // Display is where progress appears. The zero value shows nothing.
 type Display struct{ terminal io.Writer }
 
-// On returns a display on w if that is a terminal or another character device, and otherwise the zero one.
+// On returns a display on w if that is a terminal, and otherwise the zero one.
 func On(w io.Writer) Display {
-	file, ok := w.(*os.File)
-	if !ok {
-		return Display{}
+	if file, ok := w.(*os.File); ok && term.IsTerminal(int(file.Fd())) {
+		return Display{w}
 	}
-	info, err := file.Stat()
-	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
-		return Display{}
-	}
-	return Display{w}
+	return Display{}
 }
 
 // Shows reports whether anybody sees the progress. If not, a total is not worth finding out.
@@ -41,16 +38,28 @@ func (d Display) Start(what string, total int64) *Bar {
 	if !d.Shows() {
 		return nil
 	}
-	now := time.Now()
-	return &Bar{out: d.terminal, what: what, total: total, began: now, shown: now}
+	return &Bar{progressbar.NewOptions64(cmp.Or(total, unknown),
+		progressbar.OptionSetWriter(d.terminal),
+		progressbar.OptionSetDescription(what),
+		progressbar.OptionSetWidth(20),
+		progressbar.OptionShowBytes(true),
+		progressbar.OptionShowCount(),
+		progressbar.OptionUseIECUnits(true),
+		progressbar.OptionThrottle(Step),
+		progressbar.OptionSetSpinnerChangeInterval(0),
+		progressbar.OptionClearOnFinish(),
+	)}
 }
+
+// unknown is the total for which package progressbar shows a spinner.
+const unknown = -1
 
 // Watch returns the file system of dir for a command that reads its log. It shows how much is read, and its
 // calls fail once ctx has ended. The caller calls end before it prints.
 func (d Display) Watch(ctx context.Context, what string, dir logdir.Dir) (fsys vfs.FS, end func()) {
-	bar := d.Start(what, 0)
-	if bar != nil {
-		bar.total = dir.Size()
+	var bar *Bar
+	if d.Shows() {
+		bar = d.Start(what, dir.Size())
 	}
 	var mu sync.Mutex // of done and bar
 	done := int64(0)
@@ -71,59 +80,34 @@ func (d Display) Watch(ctx context.Context, what string, dir logdir.Dir) (fsys v
 }
 
 // Bar is the line of one command. Its methods may be called on nil, which shows nothing.
-type Bar struct {
-	out   io.Writer
-	what  string
-	total int64 // bytes; 0: not known
-	began time.Time
-	shown time.Time
-	width int // of the line that is on the terminal
-}
+// They ignore errors, since no command depends on its bar.
+type Bar struct{ line *progressbar.ProgressBar }
 
 // At shows that done bytes are done, unless it has shown something shortly before.
 func (b *Bar) At(done int64) {
-	if b == nil || time.Since(b.shown) < Step {
-		return
+	if b != nil {
+		_ = b.line.Set64(done)
 	}
-	b.shown = time.Now()
-	b.Show(b.line(done, b.shown.Sub(b.began)))
 }
 
 // Of is At for a total that may change.
 func (b *Bar) Of(done, total int64) {
 	if b != nil {
-		b.total = total
+		b.line.ChangeMax64(cmp.Or(total, unknown))
 		b.At(done)
 	}
 }
 
-// line returns the text after some time.
-func (b *Bar) line(done int64, took time.Duration) string {
-	rate := float64(done) / took.Seconds()
-	s := fmt.Sprintf("%s: %s", b.what, words.Bytes(done))
-	if b.total > 0 {
-		s += fmt.Sprintf(" of %s, %d %%", words.Bytes(b.total), min(100, 100*done/b.total))
+// Describe says what the command does now.
+func (b *Bar) Describe(what string) {
+	if b != nil {
+		b.line.Describe(what)
 	}
-	s += fmt.Sprintf(", %s/s", words.Bytes(int64(rate)))
-	if left := b.total - done; left > 0 && rate > 0 {
-		s += fmt.Sprintf(", %v left", time.Duration(float64(left)/rate*float64(time.Second)).Round(time.Second))
-	}
-	return s
-}
-
-// Show replaces the line.
-func (b *Bar) Show(line string) {
-	if b == nil {
-		return
-	}
-	fmt.Fprintf(b.out, "\r%-*s", b.width, line)
-	b.width = len(line)
 }
 
 // End removes the line from the terminal.
 func (b *Bar) End() {
-	if b != nil && b.width > 0 {
-		b.Show("")
-		fmt.Fprint(b.out, "\r")
+	if b != nil {
+		_ = b.line.Finish()
 	}
 }

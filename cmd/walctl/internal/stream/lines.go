@@ -70,12 +70,11 @@ func (l *lines) readAhead() {
 	}
 }
 
-// readPart returns the next line, or the next part of a long one. It drops a byte-order mark before a line: files may be joined.
+// readPart returns the next line, or the next part of a long one.
 func (l *lines) readPart() (part []byte) {
 	part, l.err = l.in.ReadSlice('\n')
 	if !l.more && len(part) > 0 {
 		l.number++
-		part = bytes.TrimPrefix(part, []byte("\ufeff"))
 	}
 	l.more = l.err == bufio.ErrBufferFull
 	if l.more {

@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/text"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -37,7 +37,7 @@ type Reader struct {
 }
 
 // NewReader returns a Reader for in. The error is that of in, or says that in is no stream. JSON may
-// be in any encoding that [human.Decode] reads.
+// be in any encoding that [text.Reader] reads.
 func NewReader(in io.Reader) (*Reader, error) {
 	r := &Reader{Snapshot: io.Discard, in: bufio.NewReader(in), off: int64(len(magic))}
 	head, err := r.in.Peek(len(magic))
@@ -48,24 +48,22 @@ func NewReader(in io.Reader) (*Reader, error) {
 	if err != nil && err != io.EOF {
 		return nil, err
 	}
-	text, encoding, err := human.Decode(r.in)
-	if err != nil {
-		return nil, err
-	}
-	r.lines = &lines{in: text, mostData: mostData}
+	r.lines = &lines{in: bufio.NewReader(text.Reader(r.in)), mostData: mostData}
 	r.objects = json.NewDecoder(r.lines)
 	switch head, err = r.lines.first(); {
 	case err == io.EOF:
 		return nil, fmt.Errorf("%w: it is empty", ErrCutOff)
 	case err != nil:
 		return nil, err
+	case bytes.IndexByte(head[:min(len(head), 2)], 0) >= 0:
+		return nil, errors.New("this is no stream of a log, or is JSON in an unknown encoding: want UTF-8, or UTF-16 with a byte-order mark")
 	case head[0] == '{':
 		return r, nil
 	case head[0] == '[':
 		return nil, errors.New("this is an array of JSON, want one object a line: convert it with jq -c '.[]'")
-	case encoding != "" && bytes.HasPrefix(head, []byte(magic)):
-		return nil, fmt.Errorf(`the binary stream was saved as text in %s, as ">" of PowerShell does, and that has changed its bytes: `+
-			`export it again, and pass the name of the file as OUT`, encoding)
+	case bytes.HasPrefix(head, []byte(magic)):
+		return nil, errors.New(`the binary stream was saved as text, as ">" of PowerShell does, and that has changed its bytes: ` +
+			`export it again, and pass the name of the file as OUT`)
 	}
 	return nil, fmt.Errorf("this is no stream of a log: it begins with %q, want %q or an object of JSON", head[:min(len(head), len(magic))], magic)
 }
@@ -173,7 +171,7 @@ func (r *Reader) readObject() (p recovery.Piece, isPiece bool, err error) {
 	var l object
 	r.lines.otherBytes = 0
 	switch err := l.decode(r.objects, r.lines); {
-	case err == io.ErrUnexpectedEOF, errors.Is(err, human.ErrHalfCharacter):
+	case err == io.ErrUnexpectedEOF:
 		return p, false, ErrCutOff
 	case err == io.EOF && r.begun:
 		return p, false, fmt.Errorf("%w: the last line of the export is missing", ErrCutOff)

@@ -109,7 +109,7 @@ func TestWhatIsNoStreamIsRefused(t *testing.T) {
 		`[{"data":""}]`:           "array",
 		" \r\n":                   "it is empty",
 		"\xff\xfeT\x00I\x00D\x00E\x00S\x00T\x00R\x001\x00": "PowerShell",
-		"{\x00}\x00\n\x00": "UTF-16 without",
+		"{\x00}\x00\n\x00": "unknown encoding",
 	} {
 		_, _, err := readAll([]byte(text))
 		require.ErrorContains(t, err, says)
@@ -192,7 +192,7 @@ func TestJSONIsReadAsEditorsSaveIt(t *testing.T) {
 		return b
 	}
 	for name, saved := range map[string]string{
-		"marks":       "\ufeff" + strings.ReplaceAll(text, "\n", "\n\ufeff"),
+		"mark":        "\ufeff" + text,
 		"CRLF":        strings.ReplaceAll(text, "\n", "\r\n"),
 		"blank lines": strings.Repeat(" \n", 9) + strings.ReplaceAll(text, "\n", "\n\n"),
 		"indented":    strings.ReplaceAll(text, ",", ",\n  "),
