@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/lineage"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -103,7 +104,7 @@ func (c *candidate) valid() bool { return c != nil && c.headErr == nil && c.open
 // yet, it returns nil.
 func (c *candidate) foreign() *segment.CorruptError {
 	log := c.plan.Front.Log
-	if !isOfOtherLog(c.Header, log) {
+	if !lineage.IsOfOtherLog(c.Header, log) {
 		return nil
 	}
 	return &segment.CorruptError{Path: c.Path, Reason: fmt.Sprintf("the segment is of log %s, want %s", c.Header.Log, log)}
@@ -111,7 +112,7 @@ func (c *candidate) foreign() *segment.CorruptError {
 
 // isOldest reports whether the log begins with c.
 func (c *candidate) isOldest() bool {
-	return !isKept(c.plan.Front, c.First.Prev.ID)
+	return !lineage.IsKept(c.plan.Front, c.First.Prev.ID)
 }
 
 // close closes the file. c may be nil.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/internal/frontfile"
+	"github.com/tidemark/tidemark/internal/lineage"
 	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
@@ -127,7 +128,7 @@ func (d *damagedDir) keepLog() {
 
 // arrange finds the segments of the log.
 func (d *damagedDir) arrange() {
-	Walk(d.front, d.ids, func(l Link) *segment.Pin {
+	lineage.Walk(d.front, d.ids, func(l lineage.Link) *segment.Pin {
 		f := d.segment(l.ID, l.End)
 		if f == nil {
 			return nil
@@ -200,7 +201,7 @@ func (d *damagedDir) segment(id uint64, pin *segment.Pin) *damagedFile {
 // somebody made, it prefers the one with more records, and then the one with the right name.
 func (d *damagedDir) bestCopy(id uint64, pin *segment.Pin) (best *damagedFile) {
 	for _, f := range d.found {
-		isCopy := f.known && f.id == id && (pin == nil || isPinned(f.Header, *pin))
+		isCopy := f.known && f.id == id && (pin == nil || lineage.IsPinned(f.Header, *pin))
 		if isCopy && (best == nil || d.isBetter(f, best, pin)) {
 			best = f
 		}
@@ -317,7 +318,7 @@ func (d *damagedDir) findReset() {
 		if f.id <= d.front.Newest {
 			continue
 		}
-		if at == 0 && f.opens && beginsAnew(d.front, f.id, f.First) || f.first != 0 && f.first < d.first {
+		if at == 0 && f.opens && lineage.BeginsAnew(d.front, f.id, f.First) || f.first != 0 && f.first < d.first {
 			d.first = f.first
 		}
 	}

@@ -215,8 +215,7 @@
 // be lost: not on FRONT, the names of the files, their headers, or the segments around a record.
 // [FindRepairs] finds the damage that can be repaired without any loss.
 //
-// A tool that shows the files themselves asks [Arrange] which of them belong to the log, and a [Head]
-// where its segment ends. Arrange and Rescue find the segments with the same [Walk].
+// A tool that shows the files themselves asks [ReadRest] what the end of one file means.
 //
 // Most programs need only [Inspect] and [Report]. The rest is for package wal and for tools.
 package recovery

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/lineage"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -50,7 +51,7 @@ func (p *Plan) judge() error {
 }
 
 // live returns the ids of the segments that no truncation of the front has dropped.
-func (p *Plan) live() []uint64 { return kept(p.Front, p.dir.segments) }
+func (p *Plan) live() []uint64 { return lineage.Kept(p.Front, p.dir.segments) }
 
 // newest returns the newest segment of live whose opening group verifies, or nil, and the ids
 // before it. It judges the newer ones, and plans the removal of those that were never used.
@@ -199,7 +200,7 @@ func (p *Plan) rewrite(s *Scan) {
 // segment yet, and the segment follows nothing, the log begins with the segment.
 func (p *Plan) checkFirst(oldest *candidate) {
 	base := oldest.First.Base
-	if beginsAnew(p.Front, oldest.ID, oldest.First) {
+	if lineage.BeginsAnew(p.Front, oldest.ID, oldest.First) {
 		p.Front.First = base
 	} else if p.Front.First < base {
 		p.corrupt(&segment.CorruptError{Path: filepath.Join(p.cfg.Dir, segment.FrontName), LSN: p.Front.First,
@@ -336,7 +337,7 @@ func (p *Plan) openEarlier(pin segment.Pin, proved bool) (*candidate, error) {
 		return nil, err
 	}
 	onlyID := pin == segment.Pin{ID: pin.ID}
-	if c.headErr == nil && !onlyID && !isPinned(c.Header, pin) {
+	if c.headErr == nil && !onlyID && !lineage.IsPinned(c.Header, pin) {
 		c.headErr = &segment.CorruptError{Path: c.Path, Reason: "salt", Stored: c.Header.Salt, Computed: pin.Salt}
 	}
 	switch {
@@ -368,7 +369,7 @@ func (p *Plan) noteGivenUp(c *candidate) {
 func (w *descent) finish(older []uint64) {
 	p := w.Plan
 	if p.Chain = w.chain; p.dropped {
-		p.Chain = slices.DeleteFunc(p.Chain, func(id uint64) bool { return isDropped(p.Front, id) })
+		p.Chain = slices.DeleteFunc(p.Chain, func(id uint64) bool { return lineage.IsDropped(p.Front, id) })
 	}
 	slices.Reverse(p.Chain)
 	for _, id := range older {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/frontfile"
+	"github.com/tidemark/tidemark/internal/lineage"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -127,7 +128,7 @@ func (p *Plan) lastID() uint64 {
 func droppedMeanwhile(cfg Config, id uint64) (now frontfile.Front, dropped bool) {
 	p := Plan{cfg: cfg, dir: &directory{front: true}}
 	err := p.readFront()
-	return p.Front, err == nil && isDropped(p.Front, id)
+	return p.Front, err == nil && lineage.IsDropped(p.Front, id)
 }
 
 // adoptTruncation is called after segment id could not be judged. It reads FRONT again. If a live
@@ -139,7 +140,7 @@ func (p *Plan) adoptTruncation(id uint64, n int) bool {
 		return false
 	}
 	now, dropped := droppedMeanwhile(p.cfg, id)
-	if !dropped || now.Log != p.Front.Log || isDropped(now, p.Last.ID) || now.First > p.Last.EndLSN+1 {
+	if !dropped || now.Log != p.Front.Log || lineage.IsDropped(now, p.Last.ID) || now.First > p.Last.EndLSN+1 {
 		return false
 	}
 	p.Front = now
@@ -197,7 +198,7 @@ func (p *Plan) LiveTail() *LiveTail {
 // GoOn, and then Next.
 func (t *LiveTail) Next(f segment.File) *LiveTail {
 	pin := f.First.Prev
-	if f.Header.Log != t.Header.Log || !isPinned(t.Header, pin) || pin.Length != t.End || !t.endsWith(pin) {
+	if f.Header.Log != t.Header.Log || !lineage.IsPinned(t.Header, pin) || pin.Length != t.End || !t.endsWith(pin) {
 		return nil
 	}
 	t.marks = append(t.marks, mark{t.EndFrame, t.EndLSN})

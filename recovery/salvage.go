@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/frontfile"
+	"github.com/tidemark/tidemark/internal/lineage"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -36,7 +37,7 @@ func (p *Plan) salvage() error {
 	if err := s.readSeal(); err != nil {
 		return err
 	}
-	top, _, err := p.newest(kept(p.Front, s.ids))
+	top, _, err := p.newest(lineage.Kept(p.Front, s.ids))
 	if err != nil {
 		return err
 	}
@@ -125,7 +126,7 @@ func (s *salvage) readSeal() error {
 func (s *salvage) root() *candidate {
 	r := s.after[0]
 	if r == nil || r.ID <= s.Front.Newest {
-		at := slices.IndexFunc(s.valid, func(c *candidate) bool { return isKept(s.Front, c.ID) })
+		at := slices.IndexFunc(s.valid, func(c *candidate) bool { return lineage.IsKept(s.Front, c.ID) })
 		if at < 0 {
 			return nil
 		}
@@ -146,7 +147,7 @@ func (s *salvage) root() *candidate {
 // keeps the files of the segments before the new oldest one.
 func (s *salvage) rootAfterLoss() *candidate {
 	for _, c := range slices.Backward(s.valid) {
-		if isDropped(s.Front, c.ID) || c.First.Base > s.Front.First || c.First.Prev.ID > s.Front.Newest {
+		if lineage.IsDropped(s.Front, c.ID) || c.First.Base > s.Front.First || c.First.Prev.ID > s.Front.Newest {
 			continue
 		}
 		s.refuted = true
@@ -164,7 +165,7 @@ func (s *salvage) rootAfterLoss() *candidate {
 // valid segment names it. If there is none, reportGap reports nothing.
 func (s *salvage) reportGap(id uint64) error {
 	for _, c := range s.valid {
-		if c.ID <= id || isDropped(s.Front, c.ID) || c.First.Prev.ID == 0 {
+		if c.ID <= id || lineage.IsDropped(s.Front, c.ID) || c.First.Prev.ID == 0 {
 			continue
 		}
 		before, err := s.openEarlier(c.First.Prev, true)
@@ -180,7 +181,7 @@ func (s *salvage) climb(at *candidate) (next *candidate, err error) {
 	if next != nil && next.First.Base <= s.Front.First {
 		return next, nil // all records of at were dropped, so damage to them does not matter
 	}
-	if next == nil || !isPinned(at.Header, next.First.Prev) {
+	if next == nil || !lineage.IsPinned(at.Header, next.First.Prev) {
 		return nil, s.endIn(at)
 	}
 	pin := next.First.Prev
@@ -206,7 +207,7 @@ func (s *salvage) climb(at *candidate) (next *candidate, err error) {
 
 // endIn ends the log in at, which no segment follows.
 func (s *salvage) endIn(at *candidate) error {
-	if end := s.Front.End; isPinned(at.Header, end) {
+	if end := s.Front.End; lineage.IsPinned(at.Header, end) {
 		return s.endAtFront(at)
 	}
 	scan, err := at.scan(nil)
@@ -278,7 +279,7 @@ func (s *salvage) hidesRecords() bool {
 
 // wasTruncated reports whether segment id, which is not in the chain, was dropped by a truncation.
 func (s *salvage) wasTruncated(id uint64) bool {
-	return isDropped(s.Front, id) || len(s.Chain) > 0 && id < s.Chain[len(s.Chain)-1] && !s.aside[id]
+	return lineage.IsDropped(s.Front, id) || len(s.Chain) > 0 && id < s.Chain[len(s.Chain)-1] && !s.aside[id]
 }
 
 // reportNewest reports the newest meta, and the last LSN that the log had before it was damaged.

@@ -43,7 +43,7 @@ func (p *groupPrinter) printAll() error {
 	return nil
 }
 
-func (p *groupPrinter) segment(h *recovery.Head) error {
+func (p *groupPrinter) segment(h *logdir.Head) error {
 	if err := p.out.put(headOf(h)); err != nil || h.HeaderErr != nil {
 		return err
 	}
@@ -57,16 +57,16 @@ func (p *groupPrinter) segment(h *recovery.Head) error {
 	if done, err := p.walk(&sc, h); done || err != nil {
 		return err
 	}
-	rest, err := h.Rest(&sc)
+	rest, claims, err := recovery.ReadRest(&h.File, h.Size, &sc)
 	if err != nil {
 		return err
 	}
-	return p.out.put(restOf(rest, h))
+	return p.out.put(restOf(h, sc.Stop(), rest, claims))
 }
 
 // walk prints groups and frames. It returns true when it has printed the last record that the flags
 // ask for.
-func (p *groupPrinter) walk(sc *segment.Scanner, h *recovery.Head) (done bool, err error) {
+func (p *groupPrinter) walk(sc *segment.Scanner, h *logdir.Head) (done bool, err error) {
 	for {
 		switch sc.Next() {
 		case segment.StepEnd:
@@ -121,7 +121,7 @@ type segmentHead struct {
 	EndsLSN uint64   `json:"follows_last,omitempty" doc:"its last record"`
 }
 
-func headOf(h *recovery.Head) segmentHead {
+func headOf(h *logdir.Head) segmentHead {
 	l := segmentHead{Segment: h.ID, Path: h.Path, Size: h.Size}
 	if h.HeaderErr != nil {
 		l.Error = h.HeaderErr.Error()
@@ -162,7 +162,7 @@ type groupLine struct {
 	why string // it is dead
 }
 
-func groupOf(off int64, g segment.Group, h *recovery.Head) groupLine {
+func groupOf(off int64, g segment.Group, h *logdir.Head) groupLine {
 	kinds := map[segment.Kind]string{segment.KindGroup: "group", segment.KindOpening: "opening",
 		segment.KindMark: "mark", segment.KindSeal: "seal"}
 	name, ok := kinds[g.Kind]
@@ -199,19 +199,18 @@ type restLine struct {
 	Last      segment.LSN `json:"last,omitempty" doc:"then: the highest LSN in these"`
 }
 
-func restOf(rest recovery.Rest, h *recovery.Head) restLine {
+func restOf(h *logdir.Head, stop segment.Stop, rest recovery.Rest, c segment.Claims) restLine {
 	switch {
-	case rest.Kind == recovery.RestEnded:
-		return restLine{Stop: rest.X, Is: "end, set by " + endedBy(h)}
-	case rest.Kind == recovery.RestNone:
-		return restLine{Stop: rest.X, Is: "end of the file"}
-	case rest.Kind == recovery.RestZeros && h.Header.Reused():
-		return restLine{Stop: rest.X, Is: "zeros; later pages of this recycled file may hold data of an older segment"}
-	case rest.Kind == recovery.RestZeros:
-		return restLine{Stop: rest.X, Is: "zeros to the end of the file"}
+	case h.End != nil && stop.Off == h.End.Length && c.Zero:
+		return restLine{Stop: stop.Off, Is: "end, set by " + endedBy(h)}
+	case rest == recovery.RestNone:
+		return restLine{Stop: stop.Off, Is: "end of the file"}
+	case rest == recovery.RestZeros && h.Header.Reused():
+		return restLine{Stop: stop.Off, Is: "zeros; later pages of this recycled file may hold data of an older segment"}
+	case rest == recovery.RestZeros:
+		return restLine{Stop: stop.Off, Is: "zeros to the end of the file"}
 	}
-	c := rest.Claims
-	return restLine{Stop: rest.X, Is: words.Reason(rest.Why), Invalid: true,
+	return restLine{Stop: stop.Off, Is: words.Reason(stop.Err), Invalid: true,
 		Used: c.Used, Headers: c.Headers, Watermark: c.Durable, Last: c.Last}
 }
 
@@ -228,7 +227,7 @@ func (l restLine) String() string {
 }
 
 // deadAt returns ", dead" and the reason if h is no part of the log from off on.
-func deadAt(h *recovery.Head, off int64) string {
+func deadAt(h *logdir.Head, off int64) string {
 	switch {
 	case h.Foreign:
 		return ", dead: the segment does not belong here"
@@ -241,7 +240,7 @@ func deadAt(h *recovery.Head, off int64) string {
 }
 
 // endedBy returns the name of the segment or the file that ends h.
-func endedBy(h *recovery.Head) string {
+func endedBy(h *logdir.Head) string {
 	if h.EndedBy == 0 {
 		return segment.FrontName
 	}
@@ -249,7 +248,7 @@ func endedBy(h *recovery.Head) string {
 }
 
 // frame prints f. With -json it prints only records and metas: the other lines say the rest.
-func (p *groupPrinter) frame(f segment.Frame, h *recovery.Head, next segment.LSN) error {
+func (p *groupPrinter) frame(f segment.Frame, h *logdir.Head, next segment.LSN) error {
 	why := deadAt(h, f.Off)
 	switch f.Type {
 	case segment.TypeRecord:
@@ -271,7 +270,7 @@ func (p *groupPrinter) frame(f segment.Frame, h *recovery.Head, next segment.LSN
 }
 
 // openingText returns the contents of the opening frame as text.
-func openingText(h *recovery.Head) string {
+func openingText(h *logdir.Head) string {
 	pin := h.First.Prev
 	switch {
 	case h.OpeningErr != nil:

@@ -12,7 +12,6 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -229,7 +228,7 @@ type segmentLine struct {
 	Error   string       `json:"error,omitempty" doc:"why it is damaged or unreadable"`
 }
 
-func newSegmentLine(h *recovery.Head, status logdir.Status) segmentLine {
+func newSegmentLine(h *logdir.Head, status logdir.Status) segmentLine {
 	l := segmentLine{Segment: h.ID, Path: h.Path, Size: h.Size, State: status.State, First: status.First, Used: status.Used}
 	if h.HeaderErr == nil {
 		l.Created = words.Time(h.Header.Created)

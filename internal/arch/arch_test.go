@@ -44,7 +44,7 @@ var diagram = []row{
 	{"cmd/walctl/internal/repair", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/verify cmd/walctl/internal/words internal/format/restoremark internal/format/kind internal/format/machinefmt " +
 		"cmd/walctl/internal/draft internal/owner internal/vfs recovery segment wal wal/streams " +
-		"cmd/walctl/internal/stage cmd/walctl/internal/transfer internal/unfinished cmd/walctl/internal/progress internal/human internal/frontfile"},
+		"cmd/walctl/internal/stage cmd/walctl/internal/transfer internal/unfinished cmd/walctl/internal/progress internal/human internal/frontfile internal/lineage"},
 	{"cmd/walctl/internal/transfer", "internal/format/holdmark cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
 		"cmd/walctl/internal/progress cmd/walctl/internal/stream cmd/walctl/internal/words " +
 		"internal/format/restoremark internal/format/codec internal/format/kind internal/format/raftfile internal/format/streamop internal/owner internal/vfs recovery segment wal " +
@@ -63,7 +63,7 @@ var diagram = []row{
 		"wal"},
 	{"cmd/walctl/internal/progress", "cmd/walctl/internal/logdir cmd/walctl/internal/words internal/vfs"},
 	{"cmd/walctl/internal/logdir", "internal/format/holdmark internal/format/archivefile internal/format/restoremark internal/vfs recovery segment wal " +
-		"internal/unfinished internal/frontfile"},
+		"internal/unfinished internal/frontfile internal/lineage"},
 	{"cmd/walctl/internal/outfile", "internal/vfs"},
 	{"cmd/walctl/internal/words", "recovery segment internal/format/kind internal/format/codec"},
 	{"cmd/walctl/internal/logtest", "internal/vfs internal/vfs/memfs segment wal"}, // for tests
@@ -128,7 +128,8 @@ var diagram = []row{
 	{"internal/format/restoremark", "segment internal/vfs internal/frontfile"},
 	{"internal/format/kind", "internal/human internal/format/codec internal/format/machinefmt internal/owner internal/format/queuefmt internal/format/raftfile internal/format/streamop recovery segment internal/vfs"},
 	{"internal/format/codec", "recovery segment internal/human internal/frontfile"},
-	{"recovery", "segment internal/vfs internal/unfinished internal/frontfile"},
+	{"recovery", "segment internal/vfs internal/unfinished internal/frontfile internal/lineage"},
+	{"internal/lineage", "internal/frontfile segment"},
 	{"internal/frontfile", "segment internal/vfs"},
 	{"internal/format/holdsfmt", "segment"},
 	{"internal/unfinished", "segment internal/human internal/vfs"},

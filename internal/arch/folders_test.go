@@ -11,7 +11,7 @@ import (
 
 // folders lists the folders of this module from the top down. A package imports only from its own folder and from later
 // ones. It belongs to the nearest folder above it, and the programs belong to the root.
-var folders = []string{".", "internal/testkit", "wal", "internal/format", "recovery", "internal/frontfile", "internal/unfinished", "segment", "index", "internal"}
+var folders = []string{".", "internal/testkit", "wal", "internal/format", "recovery", "internal/lineage", "internal/frontfile", "internal/unfinished", "segment", "index", "internal"}
 
 func folderOf(pkg string) int {
 	for !slices.Contains(folders, pkg) {

@@ -14,7 +14,6 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/vfs"
-	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -54,8 +53,8 @@ type counter struct {
 	Stats
 	keys            *keyring.Ring
 	sizes, perGroup histogram
-	periods         []Period       // one for each segment
-	segment         *recovery.Head // of the last period
+	periods         []Period     // one for each segment
+	segment         *logdir.Head // of the last period
 }
 
 // Count reads the whole log. Damage is in the result.

@@ -15,7 +15,7 @@ import (
 // that truncates only after an append would never do so. It refuses an ambiguous tail, which Open would cut off.
 func FreeDropped(log logdir.Dir) error {
 	s, err := log.Survey()
-	followsDropped := func(h *recovery.Head) bool { return h.Begun() && h.First.Base <= s.Front.First }
+	followsDropped := func(h *logdir.Head) bool { return h.Begun() && h.First.Base <= s.Front.First }
 	if err != nil || len(s.Segments) < 2 || !slices.ContainsFunc(s.Segments[1:], followsDropped) {
 		return err
 	}

@@ -24,8 +24,8 @@ func SurveyFile(fsys vfs.FS, path string) (*Survey, error) {
 	if h.HeaderErr != nil {
 		return nil, h.HeaderErr
 	}
-	s := &Survey{Dir: Dir{fsys, path}, Single: true, Segments: []*recovery.Head{h}, FrontErr: fs.ErrNotExist}
-	s.Layout = recovery.Arrange(s.Front, s.Segments)
+	s := &Survey{Dir: Dir{fsys, path}, Single: true, Segments: []*Head{h}, FrontErr: fs.ErrNotExist}
+	s.Layout = Arrange(s.Front, s.Segments)
 	return s, nil
 }
 
@@ -52,7 +52,7 @@ func IsFront(fsys vfs.FS, path string) (bool, error) {
 const anyID = 0
 
 // readHead reads the header and the opening group of the segment at path.
-func readHead(fsys vfs.FS, path string, id uint64) (*recovery.Head, error) {
+func readHead(fsys vfs.FS, path string, id uint64) (*Head, error) {
 	file, err := fsys.Open(path, vfs.ReadOnly)
 	if err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func readHead(fsys vfs.FS, path string, id uint64) (*recovery.Head, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &recovery.Head{File: segment.File{ReaderAt: file, Path: path}, ID: id, Size: info.Size}
+	h := &Head{File: segment.File{ReaderAt: file, Path: path}, ID: id, Size: info.Size}
 	if id != anyID {
 		h.Header, err = segment.ReadHeader(file, path, id)
 		if errors.Is(err, segment.ErrUnreadable) {

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -111,7 +110,7 @@ func (r *reader) newerBegun() (bool, error) {
 }
 
 // move goes on in the segments of the list, which are newer than those that r knows.
-func (r *reader) move(list []*recovery.Head) error {
+func (r *reader) move(list []*Head) error {
 	for i, h := range list {
 		switch {
 		case r.at != nil && h.ID == r.at.ID && h.Header.Salt == r.at.Header.Salt:

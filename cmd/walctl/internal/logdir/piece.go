@@ -34,7 +34,7 @@ type Piece struct {
 	Path     string        // its file
 	Offset   int64         // in bytes
 
-	Segment *recovery.Head // the last one that the reader has entered by itself, without a rescue; nil: none
+	Segment *Head // the last one that the reader has entered by itself, without a rescue; nil: none
 }
 
 // Stored returns a record or a meta as package recovery has it.

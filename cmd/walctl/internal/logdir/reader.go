@@ -87,8 +87,8 @@ type reader struct {
 	meta       []byte      // the last one; nil: none was read
 
 	// The place in the files.
-	at           *recovery.Head // the segment that scan reads; nil: none yet
-	file         vfs.File       // of at; nil: it cannot be read
+	at           *Head    // the segment that scan reads; nil: none yet
+	file         vfs.File // of at; nil: it cannot be read
 	scan         segment.Scanner
 	afterOpening bool  // no record or new meta has followed the opening frame yet
 	retriedAt    int64 // where bytes did not verify, and were read again
@@ -105,7 +105,7 @@ func (r *reader) run() error {
 		return r.survey.FrontErr
 	}
 	err := r.readSegments(live)
-	var tried *recovery.Head
+	var tried *Head
 	for err == nil && r.why == errDropped && r.at != tried && !r.survey.Single {
 		tried = r.at // the writer has dropped even this newest segment
 		err = r.readNew()
@@ -220,7 +220,7 @@ func (r *reader) emit(p Piece) error {
 }
 
 // readSegments reads all segments of the list.
-func (r *reader) readSegments(list []*recovery.Head) error {
+func (r *reader) readSegments(list []*Head) error {
 	for i, h := range list {
 		if i+1 < len(list) && h.End != nil && h.End.Last < r.opts.From {
 			r.next = max(r.next, h.End.Last+1)
@@ -238,7 +238,7 @@ func (r *reader) readSegments(list []*recovery.Head) error {
 }
 
 // enter makes h the segment that r reads. If that is impossible, it notes why.
-func (r *reader) enter(h *recovery.Head) error {
+func (r *reader) enter(h *Head) error {
 	if r.file != nil {
 		_ = r.file.Close() // it was only read
 		r.bytesBefore += r.at.Size

@@ -5,7 +5,6 @@ import (
 	"io/fs"
 
 	"github.com/tidemark/tidemark/internal/vfs"
-	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -34,7 +33,7 @@ type Status struct {
 
 // Open opens the file of h, so that h can be read. The caller closes it. The error is fs.ErrNotExist if a
 // writer has removed the file since the survey.
-func (s *Survey) Open(h *recovery.Head) (vfs.File, error) {
+func (s *Survey) Open(h *Head) (vfs.File, error) {
 	file, err := s.Dir.FS.Open(h.Path, vfs.ReadOnly)
 	if err == nil {
 		h.ReaderAt = file
@@ -43,7 +42,7 @@ func (s *Survey) Open(h *recovery.Head) (vfs.File, error) {
 }
 
 // Status reads the end of h. After an error, the result has what was found before.
-func (s *Survey) Status(h *recovery.Head) (Status, error) {
+func (s *Survey) Status(h *Head) (Status, error) {
 	if h.HeaderErr != nil {
 		return Status{State: StateOf(h.HeaderErr), Why: h.HeaderErr}, nil
 	}
@@ -64,7 +63,7 @@ func (s *Survey) Status(h *recovery.Head) (Status, error) {
 	return Status{State: StateOf(h.OpeningErr), Why: h.OpeningErr}, nil
 }
 
-func stateOfBegun(h *recovery.Head, extent recovery.Extent) string {
+func stateOfBegun(h *Head, extent Extent) string {
 	switch {
 	case h.Foreign:
 		return Foreign
@@ -106,7 +105,7 @@ func (s *Survey) StartOfLast(n uint64) (segment.LSN, error) {
 	return s.First, nil
 }
 
-func (s *Survey) lastOf(h *recovery.Head) (segment.LSN, error) {
+func (s *Survey) lastOf(h *Head) (segment.LSN, error) {
 	if h.End != nil {
 		return h.End.Last, nil
 	}

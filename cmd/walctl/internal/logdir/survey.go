@@ -18,8 +18,8 @@ import (
 // Survey is what a directory holds. Damage is in the survey, and is no error.
 type Survey struct {
 	Dir      Dir
-	Segments []*recovery.Head // all files, oldest first. They are closed: see [Survey.Open]
-	recovery.Layout
+	Segments []*Head // all files, oldest first. They are closed: see [Survey.Open]
+	Layout
 	Single bool // Dir.Path is the file of one segment
 
 	Front      frontfile.Front // zero with FrontErr
@@ -74,7 +74,7 @@ func (d Dir) surveyOnce() (*Survey, error) {
 			continue // a writer removed it meanwhile
 		}
 		if err != nil { // one unreadable file does not hide the others
-			h = &recovery.Head{File: segment.File{Path: filepath.Join(d.Path, name)}, ID: id, HeaderErr: err}
+			h = &Head{File: segment.File{Path: filepath.Join(d.Path, name)}, ID: id, HeaderErr: err}
 		}
 		s.Segments = append(s.Segments, h)
 	}
@@ -86,7 +86,7 @@ func (d Dir) surveyOnce() (*Survey, error) {
 		return nil, fmt.Errorf("%s has no segments, and its %s is damaged or belongs to another program: %w",
 			d.Path, segment.FrontName, s.FrontErr)
 	}
-	s.Layout = recovery.Arrange(s.Front, s.Segments)
+	s.Layout = Arrange(s.Front, s.Segments)
 	return s, nil
 }
 
@@ -103,7 +103,7 @@ func (d Dir) ReadFront() (front frontfile.Front, whole bool, err error) {
 
 // FindRenamed arranges s again, and takes the files with a wrong name for the segments that their headers
 // name. It returns those segments.
-func (s *Survey) FindRenamed() (renamed []*recovery.Head) {
+func (s *Survey) FindRenamed() (renamed []*Head) {
 	for i, h := range s.Segments {
 		if h.HeaderErr == nil {
 			continue
@@ -114,18 +114,18 @@ func (s *Survey) FindRenamed() (renamed []*recovery.Head) {
 			renamed = append(renamed, found)
 		}
 	}
-	slices.SortStableFunc(s.Segments, func(a, b *recovery.Head) int { return cmp.Compare(a.ID, b.ID) })
-	s.Layout = recovery.Arrange(s.Front, s.Segments)
+	slices.SortStableFunc(s.Segments, func(a, b *Head) int { return cmp.Compare(a.ID, b.ID) })
+	s.Layout = Arrange(s.Front, s.Segments)
 	return renamed
 }
 
 func (s *Survey) hasHeader(id uint64) bool {
-	return slices.ContainsFunc(s.Segments, func(h *recovery.Head) bool { return h.ID == id && h.HeaderErr == nil })
+	return slices.ContainsFunc(s.Segments, func(h *Head) bool { return h.ID == id && h.HeaderErr == nil })
 }
 
 // HasFile reports whether there is a file for segment id, whatever is in it.
 func (s *Survey) HasFile(id uint64) bool {
-	return slices.ContainsFunc(s.Segments, func(h *recovery.Head) bool { return h.ID == id })
+	return slices.ContainsFunc(s.Segments, func(h *Head) bool { return h.ID == id })
 }
 
 // LogID returns the id of the log, or "" if it is not known.

@@ -17,7 +17,7 @@ import (
 
 // addHeader adds a wrong header, unless there is a finding already. If the file has no record of the
 // log, the header is the reason.
-func (m *mapper) addHeader(h *recovery.Head, s *picture.Segment) {
+func (m *mapper) addHeader(h *logdir.Head, s *picture.Segment) {
 	why := "the segment is of another log, or of another state of this one"
 	if h.HeaderErr != nil {
 		why = words.Reason(h.HeaderErr)

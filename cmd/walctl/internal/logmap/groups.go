@@ -5,13 +5,12 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/picture"
-	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
 
 // walk takes the groups of h up to limit, and goes on after damage. It sets s.Used to the end of the
 // last group.
-func (m *mapper) walk(h *recovery.Head, s *picture.Segment, limit int64) error {
+func (m *mapper) walk(h *logdir.Head, s *picture.Segment, limit int64) error {
 	sc := &m.scanner
 	sc.Start(&h.File, limit)
 	sc.Between(m.next, 0)

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/picture"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/recovery"
@@ -24,7 +25,7 @@ type rescued struct {
 // hole is a range of records that are lost. last is 0 if it is not known.
 type hole struct{ first, last uint64 }
 
-func newRescued(log *picture.Log, all, renamed []*recovery.Head) *rescued {
+func newRescued(log *picture.Log, all, renamed []*logdir.Head) *rescued {
 	r := &rescued{log: log, isRenamed: map[string]bool{}, headless: map[string]*picture.Segment{}, open: -1}
 	for _, h := range all {
 		name := filepath.Base(h.Path)

@@ -36,7 +36,7 @@ func (m *mapper) addSegments(show progress.Display) error {
 }
 
 // add reads the segment h.
-func (m *mapper) add(h *recovery.Head) error {
+func (m *mapper) add(h *logdir.Head) error {
 	var s picture.Segment
 	if found := m.rescued.headless[filepath.Base(h.Path)]; found != nil {
 		s = *found
@@ -73,7 +73,7 @@ func (m *mapper) add(h *recovery.Head) error {
 }
 
 // read reads the groups of h, and what follows them.
-func (m *mapper) read(h *recovery.Head, s *picture.Segment) error {
+func (m *mapper) read(h *logdir.Head, s *picture.Segment) error {
 	if h.OpeningErr != nil {
 		extent, err := h.Extent()
 		s.Used = extent.Used
@@ -122,7 +122,7 @@ func (m *mapper) read(h *recovery.Head, s *picture.Segment) error {
 }
 
 // readEnd reads what follows the end of h that the next segment names.
-func (m *mapper) readEnd(h *recovery.Head, s *picture.Segment) error {
+func (m *mapper) readEnd(h *logdir.Head, s *picture.Segment) error {
 	_, _, sealed, err := h.ReadSeal(h.End.Length, h.Size)
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/internal/lineage"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -65,7 +66,7 @@ func (c *copier) repair(ctx context.Context) error {
 		ids = append(ids, h.ID)
 	}
 	isNewest := true
-	recovery.Walk(s.Front, slices.Values(ids), func(link recovery.Link) *segment.Pin {
+	lineage.Walk(s.Front, slices.Values(ids), func(link lineage.Link) *segment.Pin {
 		p := &pair{ctx: ctx, target: c.target, front: s.Front, link: link, isNewest: isNewest}
 		err = p.repair(c.source)
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/internal/frontfile"
+	"github.com/tidemark/tidemark/internal/lineage"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -24,7 +25,7 @@ type pair struct {
 	ctx      context.Context
 	target   *target
 	front    frontfile.Front
-	link     recovery.Link
+	link     lineage.Link
 	isNewest bool // no later segment has begun
 
 	log, twin *pairFile
@@ -56,12 +57,12 @@ func (p *pair) repair(source logdir.Dir) error {
 	twin.Header = log.Header
 	opens := log.ReadFirst(log.info.Size) == nil
 	if !opens && p.link.End == nil {
-		remains, err := p.link.Remains(&log.File, log.info.Size)
-		p.isUnused = remains == recovery.RemainsUnused
+		hasGroups, err := recovery.HasLaterGroups(&log.File, log.info.Size)
+		p.isUnused = !hasGroups && !p.link.WasBegun
 		if err != nil || p.isUnused {
 			return err
 		}
-		if remains == recovery.RemainsNone && !p.isClosed() { // an old copy would make the log look whole
+		if !hasGroups && !p.isClosed() { // an old copy would make the log look whole
 			p.refusal = cmp.Or(p.refusal, errEndUnknown)
 		}
 	}
