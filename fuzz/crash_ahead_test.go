@@ -134,7 +134,7 @@ func (a *ahead) next() error {
 	drafts, base := a.records(), a.history.Now().Last()-1
 	a.segments = append(a.segments, w)
 	a.newest = append(a.newest, a.history.Newest())
-	return w.Open(opening, nil, base, drafts, false)
+	return w.Open(opening, nil, 0, base, drafts, false)
 }
 
 // aheadScripts returns all sequences of up to that many operations. Each begins with

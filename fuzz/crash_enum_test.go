@@ -14,7 +14,6 @@ import (
 
 	"github.com/tidemark/tidemark/internal/testkit/oracle"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
-	"github.com/tidemark/tidemark/recovery"
 )
 
 // enumeration checks all points of scripts, in parallel.
@@ -163,11 +162,7 @@ func (e *enumeration) report(t *testing.T) {
 	}
 	t.Logf("in operation: %s", counts(byOp))
 	t.Logf("after call: %s", counts(e.byCall))
-	rows := map[string]int{}
-	for _, label := range recovery.Labels() {
-		rows[label] = e.checker.Row(label)
-	}
-	t.Logf("by row of the decision table: %s", counts(rows))
+	t.Logf("by row of the decision table: %s", counts(e.checker.Rows()))
 	slices.SortFunc(e.failed, func(a, b string) int { return len(a) - len(b) })
 	for i, f := range e.failed {
 		if i == 5 {

@@ -275,10 +275,10 @@ func TestSequencesAreAllThereAre(t *testing.T) {
 func (e *enumeration) reaches(t *testing.T, rows ...string) {
 	t.Helper()
 	for _, row := range rows {
-		require.Positive(t, e.checker.Row(row), "row %s was not reached", row)
+		require.Positive(t, e.checker.Rows()[row], "row %s was not reached", row)
 	}
 	for _, row := range []string{"@A", "@B", "@C", "@D", "@E", "@J", "@N"} {
-		require.Zero(t, e.checker.Row(row), "row %s was reached", row)
+		require.Zero(t, e.checker.Rows()[row], "row %s was reached", row)
 	}
 }
 

@@ -293,7 +293,7 @@ func (b *corpusBuilder) byHand(unit int64, synced int) {
 			o.Prev, o.Irregular = before.End(), 1
 		}
 		base := b.last + 1
-		require.NoError(w.Open(o, b.meta, base, drafts("", false, 20, 30), false))
+		require.NoError(w.Open(o, b.meta, 0, base, drafts("", false, 20, 30), false))
 		if all {
 			require.NoError(w.Sync())
 		}

@@ -285,10 +285,8 @@ func TestEveryRefusingRowIsReached(t *testing.T) {
 	}
 	require.NotZero(t, unreadable(t, c))
 	t.Log(reached)
-	for _, row := range recovery.Labels() {
-		if slices.Contains([]string{"@B", "@C", "@D", "@E", "@J", "@N"}, row) {
-			require.NotZero(t, reached[row], "row %s was not reached", row)
-		}
+	for _, row := range []string{"@B", "@C", "@D", "@E", "@J", "@N"} {
+		require.NotZero(t, reached[row], "row %s was not reached", row)
 	}
 }
 

@@ -73,7 +73,7 @@ func bySegment(file []byte) (d decoded) {
 	if d.openVerdict = verdictOf(err); err == nil {
 		p := first.Prev
 		d.opening = refdecoder.Opening{ID: p.ID, Salt: p.Salt, Length: p.Length, Durable: p.Durable, Chain: p.Chain, Last: uint64(p.Last),
-			Irregular: first.Irregular, Time: first.Time, Base: uint64(first.Base), Meta: first.Meta, HasMeta: first.HasMeta}
+			Irregular: first.Irregular, Time: first.Time, Base: uint64(first.Base), Meta: first.Meta, HasMeta: first.Meta != nil}
 	}
 	d.scan = scanBySegment(file, h)
 	return d

@@ -92,7 +92,7 @@ func frameIsWritten(t *testing.T, want []byte, f segment.Frame, base uint64) {
 	w, err := segment.Create(mem, ".", workedHeader(8), 0, nil)
 	require.NoError(t, err)
 	defer w.Close()
-	require.NoError(t, w.Open(segment.Opening{Irregular: 2}, nil, segment.LSN(base), make([]byte, 64), false))
+	require.NoError(t, w.Open(segment.Opening{Irregular: 2}, nil, 0, segment.LSN(base), make([]byte, 64), false))
 	draft := segment.AppendDraft(make([]byte, 64), f.Type, f.More, f.Data)
 	segment.SetCodec(draft[64:], f.Codec)
 	require.Equal(t, len(want), segment.FrameSize(len(f.Data)))
@@ -161,7 +161,7 @@ func decodeGroups(t *testing.T, how byte, data []byte) {
 	})
 	bounded(t, len(file), 0, func() { _, _ = firstOf(r, "x", h, size) })
 	bounded(t, len(file), 0, func() { _, _ = fileOf(r, "x", h, segment.First{Base: 1}).BuildIndex(size) })
-	bounded(t, len(file), 0, func() { _, _, _ = fileOf(r, "x", h, segment.First{Base: 1}).Locate(size, 1<<40) })
+	bounded(t, len(file), 0, func() { _, _, _ = fileOf(r, "x", h, segment.First{Base: 1}).Locate(nil, size, 1<<40) })
 	bounded(t, len(file), 0, func() { _, _, _, _ = fileOf(r, "x", h, segment.First{Base: 1}).ReadSeal(x, size) })
 	bounded(t, len(file), 0, func() { _, _ = new(segment.Scanner).Claims(fileOf(r, "x", h), x, size) })
 	readByIndex(t, file, h, frames)
@@ -276,7 +276,7 @@ func writesTheSame(t *testing.T, m *maker, h segment.Header, synced []bool) {
 		frames = frames[count:]
 		switch {
 		case n == 0:
-			err = w.Open(segment.Opening{Irregular: 2}, nil, segment.LSN(le.Uint64(head[16:])), drafts, false)
+			err = w.Open(segment.Opening{Irregular: 2}, nil, 0, segment.LSN(le.Uint64(head[16:])), drafts, false)
 		case head[0] == 3:
 			err = w.Mark()
 		default:
@@ -298,7 +298,7 @@ func writesTheSame(t *testing.T, m *maker, h segment.Header, synced []bool) {
 // that is wrong: that may find nothing, but not another record.
 func readByIndex(t *testing.T, file []byte, h segment.Header, frames []segment.Frame) {
 	t.Helper()
-	good, wrong := new(segment.Index), new(segment.Index)
+	good, wrong := new(index.Index), new(index.Index)
 	base, last := segment.LSN(0), segment.LSN(0)
 	for i, f := range frames {
 		if f.LSN == 0 || f.LSN <= last {
@@ -317,7 +317,7 @@ func readByIndex(t *testing.T, file []byte, h segment.Header, frames []segment.F
 	limit := frames[len(frames)-1].End() // after it there may be other records with these LSNs
 	var d segment.Reader
 	for _, f := range frames {
-		for _, x := range []*segment.Index{good, wrong} {
+		for _, x := range []*index.Index{good, wrong} {
 			got, err := d.Read(fileOf(bytes.NewReader(file), "x", h, segment.First{Base: base}), x, f.LSN, limit, nil)
 			if f.LSN != 0 && err == nil {
 				require.True(t, bytes.Equal(f.Data, got), "LSN %d", f.LSN)
@@ -515,7 +515,6 @@ func decodeIndex(t *testing.T, records uint64, length int64, data []byte) {
 	bounded(t, len(data), 0, func() { x, err = index.Decode(data, length, records) })
 	require.Equal(t, ok, err == nil, "%v", err)
 	if err != nil {
-		require.ErrorIs(t, err, index.ErrMalformed)
 		return
 	}
 	require.Equal(t, len(want), x.Len())
@@ -587,7 +586,7 @@ func decodeSeal(t *testing.T, spoil, data []byte) {
 
 	first := segment.First{Base: base}
 	var s segment.Seal
-	var x *segment.Index
+	var x *index.Index
 	var ok bool
 	var err error
 	bounded(t, len(file), 0, func() {
@@ -600,8 +599,8 @@ func decodeSeal(t *testing.T, spoil, data []byte) {
 		require.Nil(t, x)
 		return
 	}
-	require.Equal(t, []uint64{le.Uint64(seal[8:]), le.Uint64(seal[16:]), le.Uint64(seal[24:]), le.Uint64(seal[32:]), le.Uint64(seal[40:]), le.Uint64(seal[48:])},
-		[]uint64{s.Chain, uint64(s.Last), s.Records, s.Next, s.NextSalt, uint64(s.Time)})
+	require.Equal(t, []uint64{le.Uint64(seal[16:]), le.Uint64(seal[24:]), le.Uint64(seal[32:]), le.Uint64(seal[40:])},
+		[]uint64{uint64(s.Last), s.Records, s.Next, s.NextSalt})
 	_, right := pairsOf(data, end, s.Records)
 	right = right && types[1] == 5 && seal[56] == 1 && uint64(s.Last)+1-base == s.Records
 	require.Equal(t, right, x != nil)
@@ -609,7 +608,7 @@ func decodeSeal(t *testing.T, spoil, data []byte) {
 	require.NoError(t, err)
 	var d segment.Reader
 	for n := range records {
-		for _, x := range []*segment.Index{x, built} {
+		for _, x := range []*index.Index{x, built} {
 			if x == nil {
 				continue
 			}

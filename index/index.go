@@ -2,7 +2,6 @@ package index
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
 	"sort"
@@ -12,12 +11,9 @@ import (
 // Step is the least distance in bytes between the offsets of two entries.
 const Step = 4096
 
-// EntrySize is the size in bytes of an encoded entry: the ordinal, then the offset divided by 8.
+// entrySize is the size in bytes of an encoded entry: the ordinal, then the offset divided by 8.
 // Both are little-endian uint32.
-const EntrySize = 4 + 4
-
-// ErrMalformed is wrapped by the errors of [Decode].
-var ErrMalformed = errors.New("index: malformed")
+const entrySize = 4 + 4
 
 // entry is an [Entry] in 8 bytes of memory.
 type entry struct {
@@ -74,7 +70,7 @@ func (x *Index) Size() int64 {
 	if p == nil {
 		return 0
 	}
-	return int64(cap(*p)) * EntrySize
+	return int64(cap(*p)) * entrySize
 }
 
 // Entry is the place of a record: its frame begins at Off.
@@ -117,27 +113,27 @@ func (x *Index) AppendTo(dst []byte) []byte {
 }
 
 // Decode reads an encoding by [Index.AppendTo] for a segment with length bytes and that many
-// records. The error wraps [ErrMalformed] if the size is no multiple of [EntrySize], if the entries
+// records. Decode fails if the size is no multiple of 8 bytes, if the entries
 // do not rise, or if one is beyond the segment. Zeros after the last entry are an error too. Decode
 // keeps no reference to data.
 func Decode(data []byte, length int64, records uint64) (*Index, error) {
-	if len(data)%EntrySize != 0 {
-		return nil, fmt.Errorf("%w: %d bytes, want a multiple of %d", ErrMalformed, len(data), EntrySize)
+	if len(data)%entrySize != 0 {
+		return nil, fmt.Errorf("index: %d bytes, want a multiple of %d", len(data), entrySize)
 	}
-	n := len(data) / EntrySize
+	n := len(data) / entrySize
 	table := make([]entry, n)
 	for i := range table {
 		e := entry{
-			ordinal: binary.LittleEndian.Uint32(data[i*EntrySize:]),
-			off8:    binary.LittleEndian.Uint32(data[i*EntrySize+4:]),
+			ordinal: binary.LittleEndian.Uint32(data[i*entrySize:]),
+			off8:    binary.LittleEndian.Uint32(data[i*entrySize+4:]),
 		}
 		if e.off() >= length || uint64(e.ordinal) >= records {
-			return nil, fmt.Errorf("%w: entry %d: record %d at %d, want a record below %d at less than %d",
-				ErrMalformed, i, e.ordinal, e.off(), records, length)
+			return nil, fmt.Errorf("index: entry %d: record %d at %d, want a record below %d at less than %d",
+				i, e.ordinal, e.off(), records, length)
 		}
 		if i > 0 && (e.ordinal <= table[i-1].ordinal || e.off8 <= table[i-1].off8) {
-			return nil, fmt.Errorf("%w: entry %d: record %d at %d does not come after record %d at %d",
-				ErrMalformed, i, e.ordinal, e.off(), table[i-1].ordinal, table[i-1].off())
+			return nil, fmt.Errorf("index: entry %d: record %d at %d does not come after record %d at %d",
+				i, e.ordinal, e.off(), table[i-1].ordinal, table[i-1].off())
 		}
 		table[i] = e
 	}

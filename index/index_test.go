@@ -52,7 +52,7 @@ func TestEmptyIndexFindsNothing(t *testing.T) {
 func TestDecodeIsTheInverseOfAppendTo(t *testing.T) {
 	x := filled(5000, 272)
 	data := x.AppendTo(nil)
-	require.Len(t, data, x.Len()*EntrySize)
+	require.Len(t, data, x.Len()*entrySize)
 	y, err := Decode(data, 4096+5000*272, 5000)
 	require.NoError(t, err)
 	require.Equal(t, data, y.AppendTo(nil))
@@ -60,26 +60,26 @@ func TestDecodeIsTheInverseOfAppendTo(t *testing.T) {
 
 func TestIndexSizeThatIsNoMultipleOfItsEntryIsRefused(t *testing.T) {
 	data := filled(100, 4096).AppendTo(nil)
-	for cut := 1; cut < EntrySize; cut++ {
+	for cut := 1; cut < entrySize; cut++ {
 		_, err := Decode(data[:len(data)-cut], math.MaxInt64, 100)
-		require.ErrorIs(t, err, ErrMalformed)
+		require.ErrorContains(t, err, "index: ")
 	}
 }
 
 func TestIndexLeftPaddedByAKillIsRefused(t *testing.T) {
 	data := filled(100, 4096).AppendTo(nil)
-	_, err := Decode(append(data, make([]byte, 4*EntrySize)...), math.MaxInt64, 100)
-	require.ErrorIs(t, err, ErrMalformed)
-	_, err = Decode(make([]byte, 2*EntrySize), math.MaxInt64, 100)
-	require.ErrorIs(t, err, ErrMalformed)
+	_, err := Decode(append(data, make([]byte, 4*entrySize)...), math.MaxInt64, 100)
+	require.ErrorContains(t, err, "index: ")
+	_, err = Decode(make([]byte, 2*entrySize), math.MaxInt64, 100)
+	require.ErrorContains(t, err, "index: ")
 }
 
 func TestIndexThatPointsBehindTheSegmentIsRefused(t *testing.T) {
 	data := filled(100, 4096).AppendTo(nil)
 	_, err := Decode(data, 4096+99*4096, 100)
-	require.ErrorIs(t, err, ErrMalformed)
+	require.ErrorContains(t, err, "index: ")
 	_, err = Decode(data, math.MaxInt64, 99)
-	require.ErrorIs(t, err, ErrMalformed)
+	require.ErrorContains(t, err, "index: ")
 }
 
 func TestFindBesideAdd(t *testing.T) {

@@ -129,7 +129,7 @@ func (p *Plan) end(steps []step) error {
 		steps = append(steps, step{kind: stepSyncDir})
 	}
 	switch l := p.Last; {
-	case l == nil, l.Closed, p.Renew:
+	case l == nil, l.closed, p.Renew:
 	case l.linked:
 		p.Renew = true
 	default:
@@ -227,11 +227,10 @@ const settleTries = 4
 // log that reads differently each time.
 //
 // If a flipped bit explains an ambiguous tail, Settle first flips it back: see the package comment.
-func Settle(cfg Config) (*Plan, error) { return SettleIf(cfg, func(*Plan) error { return nil }) }
-
-// SettleIf is [Settle]. Before it changes anything, it passes the plan to accept, unless it refuses
-// the log itself. If accept returns an error, so does SettleIf.
-func SettleIf(cfg Config, accept func(*Plan) error) (*Plan, error) {
+//
+// Before it changes anything, Settle passes the plan to accept, unless it refuses the log itself. If accept
+// returns an error, so does Settle.
+func Settle(cfg Config, accept func(*Plan) error) (*Plan, error) {
 	p, flipped, err := examineUnflipped(cfg, accept)
 	if err != nil {
 		return nil, err

@@ -190,7 +190,7 @@ func (p *Plan) mayHaveMore(id uint64) bool {
 		return !p.hasNoGroupAt(id, segment.HeaderSize)
 	case s.endUnknown, s.holes.has(id, s.groupEnd, s.End): // the next opening needs the checksum of the last header
 		return true
-	case !s.holes.has(id, s.End, s.Size), s.Closed && s.X == s.End, s.closedAt != 0 && s.End >= s.closedAt:
+	case !s.holes.has(id, s.End, s.Size), s.closed && s.X == s.End, s.closedAt != 0 && s.End >= s.closedAt:
 		return false
 	}
 	return s.inGroup || !p.hasNoGroupAt(id, s.X)

@@ -384,7 +384,7 @@ func TestANewerVersionAnywhereIsNotDamage(t *testing.T) {
 	d = newDir(t) // in a frame
 	w := d.root(1, 1, 2).sync().group(1)
 	off := w.w.Off() + segment.GroupHeaderSize
-	buf := drafts(w.w.Next(), 1, "", false)
+	buf := drafts(w.w.End().Last+1, 1, "", false)
 	buf[segment.GroupHeaderSize+5] = 0x30 // a codec
 	require.NoError(t, w.w.Write(buf))
 	d.fails(segment.ErrVersion, fmt.Sprintf("at %d: frame flags 0x30", off))

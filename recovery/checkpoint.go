@@ -35,7 +35,7 @@ func (p *Plan) judgeCheckpoint(live []uint64) error {
 }
 
 // judgeEnd makes s, which ends at the end of the checkpoint, the last segment.
-func (p *Plan) judgeEnd(s *Scan) Action {
+func (p *Plan) judgeEnd(s *Scan) action {
 	f := s.earlierFacts(true)
 	what := p.decide(f, s.damage(f))
 	p.Last, p.Report.Durable, p.Report.LostTo = s, s.Durable, s.pin.Last
@@ -59,8 +59,8 @@ func (s *salvage) endAtFront(at *candidate) error {
 	if err != nil {
 		return err
 	}
-	if s.judgeEnd(scan) != Keep {
-		s.accept(scan, RewriteAndCut)
+	if s.judgeEnd(scan) != actKeep {
+		s.accept(scan, actRewriteAndCut)
 	}
 	s.Renew = true
 	return nil

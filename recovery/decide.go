@@ -7,65 +7,65 @@ import (
 	"github.com/tidemark/tidemark/segment"
 )
 
-// Role is the place of a segment in the log.
-type Role uint8
+// segmentRole is the place of a segment in the log.
+type segmentRole uint8
 
 // The roles.
 const (
-	RoleLast    Role = iota // the newest segment whose opening group verifies
-	RoleEarlier             // older than the last segment
-	RoleBeyond              // newer than the last segment
-	anyRole                 // in the table
+	roleLast    segmentRole = iota // the newest segment whose opening group verifies
+	roleEarlier                    // older than the last segment
+	roleBeyond                     // newer than the last segment
+	anyRole                        // in the table
 )
 
-// FileState is what became of a segment's file.
-type FileState uint8
+// fileState is what became of a segment's file.
+type fileState uint8
 
 // The states of a file.
 const (
-	FileSound      FileState = iota
-	FileHeaderless           // neither copy of the header verifies, or it is another segment's
-	FileAbsent
-	FileShort // shorter than its full size, and nothing durable allows that
+	fileSound      fileState = iota
+	fileHeaderless           // neither copy of the header verifies, or it is another segment's
+	fileAbsent
+	fileShort // shorter than its full size, and nothing durable allows that
 	fileStates
 )
 
-// Facts is all that is known of one segment when it is judged.
-type Facts struct {
-	Role Role
-	File FileState
+// facts is all that is known of one segment when it is judged.
+type facts struct {
+	role segmentRole
+	file fileState
 
-	// Below: X < W, or records before the log's first LSN are missing, which were durable when
+	// below: X < W, or records before the log's first LSN are missing, which were durable when
 	// FRONT was written. Of a segment beyond the last one: a header in it claims that its opening
 	// group was durable.
-	Below bool
+	below bool
 
-	// Torn: a byte from X on is not zero, or X is inside a group. Of an earlier segment: X is
+	// torn: a byte from X on is not zero, or X is inside a group. Of an earlier segment: X is
 	// before its end.
-	Torn bool
+	torn bool
 
-	// Sealed: a seal verifies at X or after it.
-	Sealed bool
+	// sealed: a seal verifies at X or after it.
+	sealed bool
 
-	// Unproved: no watermark covers the last frame before the end.
-	Unproved bool
+	// unproved: no watermark covers the last frame before the end.
+	unproved bool
 }
 
-// Action is what the recovery does with a segment.
-type Action uint8
+// action is what the recovery does with a segment.
+type action uint8
 
 // The actions.
 const (
-	Keep Action = iota
-	Rewrite
-	Cut
-	RewriteAndCut
-	Remove
-	Refuse
+	actKeep action = iota
+	actRewrite
+	actCut
+	actRewriteAndCut
+	actRemove
+	actRefuse
 )
 
-func (a Action) rewrites() bool { return a == Rewrite || a == RewriteAndCut }
-func (a Action) cuts() bool     { return a == Cut || a == RewriteAndCut }
+func (a action) rewrites() bool { return a == actRewrite || a == actRewriteAndCut }
+func (a action) cuts() bool     { return a == actCut || a == actRewriteAndCut }
 
 // fact is a condition of a row on one truth value.
 type fact uint8
@@ -78,69 +78,53 @@ const (
 
 func (c fact) holds(v bool) bool { return c == either || (c == yes) == v }
 
-// Row is one line of the decision table.
-type Row struct {
-	Label  string
-	Action Action
-	Why    string
-}
-
-// rule is a row with its conditions.
+// rule is a row of the decision table.
 type rule struct {
-	Label    string
-	role     Role
-	file     FileState
+	label    string
+	role     segmentRole
+	file     fileState
 	below    fact
 	torn     fact
 	sealed   fact
 	unproved fact
-	Action   Action
-	Why      string
+	action   action
+	why      string
 }
 
 // table is the decision table of the package comment. Exactly one row matches each combination of
 // facts.
 var table = []rule{
-	{"@A", anyRole, FileShort, either, either, either, either, Refuse, "the file was cut short"},
-	{"@B", anyRole, FileAbsent, either, either, either, either, Refuse, "the file is missing"},
-	{"@C", anyRole, FileHeaderless, either, either, either, either, Refuse, "the file has no valid header"},
-	{"@D", RoleLast, FileSound, either, either, yes, either, Refuse, "the segment after it is missing"},
-	{"@E", RoleLast, FileSound, yes, either, no, either, Refuse, "synced data is damaged or missing"},
-	{"@F", RoleLast, FileSound, no, no, no, no, Keep, "all of it was synced"},
-	{"@G", RoleLast, FileSound, no, no, no, yes, Rewrite, "its end may not be synced"},
-	{"@H", RoleLast, FileSound, no, yes, no, no, Cut, "the last write was interrupted"},
-	{"@I", RoleLast, FileSound, no, yes, no, yes, RewriteAndCut, "unsynced writes were interrupted"},
-	{"@J", RoleEarlier, FileSound, yes, either, either, either, Refuse, "synced data is damaged or missing"},
-	{"@K", RoleEarlier, FileSound, no, no, either, no, Keep, "all of it was synced"},
-	{"@L", RoleEarlier, FileSound, no, no, either, yes, Rewrite, "its end may not be synced"},
-	{"@M", RoleEarlier, FileSound, no, yes, either, either, RewriteAndCut, "a crash lost unsynced data"},
-	{"@N", RoleBeyond, FileSound, yes, either, either, either, Refuse, "synced opening group is damaged"},
-	{"@O", RoleBeyond, FileSound, no, no, either, either, Remove, "it was never used"},
-	{"@P", RoleBeyond, FileSound, no, yes, either, either, Remove, "its first write was interrupted"},
+	{"@A", anyRole, fileShort, either, either, either, either, actRefuse, "the file was cut short"},
+	{"@B", anyRole, fileAbsent, either, either, either, either, actRefuse, "the file is missing"},
+	{"@C", anyRole, fileHeaderless, either, either, either, either, actRefuse, "the file has no valid header"},
+	{"@D", roleLast, fileSound, either, either, yes, either, actRefuse, "the segment after it is missing"},
+	{"@E", roleLast, fileSound, yes, either, no, either, actRefuse, "synced data is damaged or missing"},
+	{"@F", roleLast, fileSound, no, no, no, no, actKeep, "all of it was synced"},
+	{"@G", roleLast, fileSound, no, no, no, yes, actRewrite, "its end may not be synced"},
+	{"@H", roleLast, fileSound, no, yes, no, no, actCut, "the last write was interrupted"},
+	{"@I", roleLast, fileSound, no, yes, no, yes, actRewriteAndCut, "unsynced writes were interrupted"},
+	{"@J", roleEarlier, fileSound, yes, either, either, either, actRefuse, "synced data is damaged or missing"},
+	{"@K", roleEarlier, fileSound, no, no, either, no, actKeep, "all of it was synced"},
+	{"@L", roleEarlier, fileSound, no, no, either, yes, actRewrite, "its end may not be synced"},
+	{"@M", roleEarlier, fileSound, no, yes, either, either, actRewriteAndCut, "a crash lost unsynced data"},
+	{"@N", roleBeyond, fileSound, yes, either, either, either, actRefuse, "synced opening group is damaged"},
+	{"@O", roleBeyond, fileSound, no, no, either, either, actRemove, "it was never used"},
+	{"@P", roleBeyond, fileSound, no, yes, either, either, actRemove, "its first write was interrupted"},
 }
 
-func (r *rule) matches(f Facts) bool {
-	return (r.role == anyRole || r.role == f.Role) && r.file == f.File &&
-		r.below.holds(f.Below) && r.torn.holds(f.Torn) && r.sealed.holds(f.Sealed) && r.unproved.holds(f.Unproved)
+func (r *rule) matches(f facts) bool {
+	return (r.role == anyRole || r.role == f.role) && r.file == f.file &&
+		r.below.holds(f.below) && r.torn.holds(f.torn) && r.sealed.holds(f.sealed) && r.unproved.holds(f.unproved)
 }
 
-// Decide returns the row of the table that matches f.
-func Decide(f Facts) Row {
+// decide returns the row of the table that matches f.
+func decide(f facts) rule {
 	for _, r := range table {
 		if r.matches(f) {
-			return Row{Label: r.Label, Action: r.Action, Why: r.Why}
+			return r
 		}
 	}
 	panic("recovery: no row for these facts") // TestEveryCombinationMatchesOneRow
-}
-
-// Labels returns the labels of all rows, in order.
-func Labels() []string {
-	var labels []string
-	for _, r := range table {
-		labels = append(labels, r.Label)
-	}
-	return labels
 }
 
 // wasDurable reports whether the watermark w covers the byte at x. This is X < W of the package comment:
@@ -157,41 +141,41 @@ func isMarkOfClose(g segment.Group) bool {
 }
 
 // restFacts returns the facts that the bytes from x on show by themselves. c describes these bytes.
-func restFacts(role Role, x int64, c segment.Claims) Facts {
-	return Facts{Role: role, Below: wasDurable(x, c.Durable), Torn: !c.Zero, Sealed: c.Sealed}
+func restFacts(role segmentRole, x int64, c segment.Claims) facts {
+	return facts{role: role, below: wasDurable(x, c.Durable), torn: !c.Zero, sealed: c.Sealed}
 }
 
 // lastFacts returns the facts of the last segment of the log.
-func (s *Scan) lastFacts() Facts {
-	return Facts{
-		Role:     RoleLast,
-		File:     s.fileState(),
-		Below:    s.below(),
-		Torn:     !s.claims.Zero || s.inGroup,
-		Sealed:   s.claims.Sealed,
-		Unproved: s.EndFrame > s.Proved,
+func (s *Scan) lastFacts() facts {
+	return facts{
+		role:     roleLast,
+		file:     s.fileState(),
+		below:    s.below(),
+		torn:     !s.claims.Zero || s.inGroup,
+		sealed:   s.claims.Sealed,
+		unproved: s.EndFrame > s.Proved,
 	}
 }
 
 // earlierFacts returns the facts of a segment that a later one ends at s.pin. proved says that
 // something newer proves all of the segment durable.
-func (s *Scan) earlierFacts(proved bool) Facts {
+func (s *Scan) earlierFacts(proved bool) facts {
 	s.Proved = min(s.Proved, s.pin.Length)
 	if s.prove(s.pin.Durable); proved || s.claims.Sealed {
 		s.prove(s.pin.Length)
 	}
 	s.proveEnd()
-	f := Facts{Role: RoleEarlier, Sealed: s.claims.Sealed, Unproved: s.EndFrame > s.Proved}
+	f := facts{role: roleEarlier, sealed: s.claims.Sealed, unproved: s.EndFrame > s.Proved}
 	if s.whole() {
 		return f
 	}
-	f.Torn, f.Below = true, s.below()
+	f.torn, f.below = true, s.below()
 	if s.X == s.pin.Length { // all groups verify, but the pin names others
-		f.Below, s.Why = true, &segment.CorruptError{Path: s.Path, Offset: s.X, LSN: s.EndLSN + 1,
-			Reason: "the next segment follows another group: checksum of the last group", Stored: s.EndChain, Computed: s.pin.Chain}
+		f.below, s.why = true, &segment.CorruptError{Path: s.Path, Offset: s.X, LSN: s.EndLSN + 1,
+			Reason: "the next segment follows another group: checksum of the last group", Stored: s.endChain, Computed: s.pin.Chain}
 		return f
 	}
-	f.File = s.fileState()
+	f.file = s.fileState()
 	return f
 }
 
@@ -202,10 +186,10 @@ func (s *Scan) whole() bool {
 
 // endsWith reports whether the last group and the last record of the segment are those that pin names.
 func (s *Scan) endsWith(pin segment.Pin) bool {
-	return s.EndChain == pin.Chain && s.EndLSN == pin.Last
+	return s.endChain == pin.Chain && s.EndLSN == pin.Last
 }
 
-// below returns the fact [Facts.Below].
+// below returns the fact [facts.below].
 func (s *Scan) below() bool { return wasDurable(s.X, s.Proved) || s.endsTooEarly() }
 
 // endsTooEarly reports whether records before the log's first LSN are missing at the end. They were
@@ -213,21 +197,21 @@ func (s *Scan) below() bool { return wasDurable(s.X, s.Proved) || s.endsTooEarly
 func (s *Scan) endsTooEarly() bool { return s.EndLSN+1 < s.frontLSN }
 
 // fileState returns what became of the file of a segment whose end nothing newer confirms.
-func (s *Scan) fileState() FileState {
+func (s *Scan) fileState() fileState {
 	if !s.isShort() || s.claims.Sealed || wasDurable(s.X, s.Proved) && s.Size > s.closedAt {
-		return FileSound
+		return fileSound
 	}
-	return FileShort
+	return fileShort
 }
 
 // damage returns the error for what does not verify at X. f is what the scan found.
-func (s *Scan) damage(f Facts) *segment.CorruptError {
+func (s *Scan) damage(f facts) *segment.CorruptError {
 	e := segment.CorruptError{Path: s.Path, Offset: s.X, LSN: s.EndLSN + 1}
 	var at *segment.CorruptError
-	if errors.As(s.Why, &at) {
+	if errors.As(s.why, &at) {
 		e = *at
 	}
-	if f.File == FileShort {
+	if f.file == fileShort {
 		return s.short(e.Offset, e.LSN)
 	}
 	e.ValidBeyond = true

@@ -67,8 +67,8 @@
 //
 // # The table
 //
-// [Facts] is what is known of a segment. Exactly one row of the table matches each combination of
-// facts, and its action is what [Strict] does. [PointInTime] ends the log where Strict refuses.
+// The columns up to "unproved" are the facts that are known of a segment. Exactly one row matches each
+// combination of facts, and its action is what [Strict] does. [PointInTime] ends the log where Strict refuses.
 // Without [Config.Full], the examination reads only as many of the newest segments as a crash can
 // have damaged.
 //

@@ -11,12 +11,12 @@ import (
 
 // lineOf returns a row of the table as the package comment has it.
 func lineOf(r rule) string {
-	names := map[Role]string{RoleLast: "last", RoleEarlier: "earlier", RoleBeyond: "beyond", anyRole: "any"}
-	files := map[FileState]string{FileSound: "sound", FileHeaderless: "headerless", FileAbsent: "absent", FileShort: "short"}
+	names := map[segmentRole]string{roleLast: "last", roleEarlier: "earlier", roleBeyond: "beyond", anyRole: "any"}
+	files := map[fileState]string{fileSound: "sound", fileHeaderless: "headerless", fileAbsent: "absent", fileShort: "short"}
 	facts := map[fact]string{either: "-", yes: "yes", no: "no"}
-	actions := map[Action]string{Keep: "keep", Rewrite: "rewrite", Cut: "cut", RewriteAndCut: "rewrite, cut", Remove: "remove", Refuse: "refuse"}
-	return fmt.Sprintf("//\t%-4s%-8s%-11s%-5s%-5s%-7s%-9s%-13s%s", r.Label, names[r.role], files[r.file],
-		facts[r.below], facts[r.torn], facts[r.sealed], facts[r.unproved], actions[r.Action], r.Why)
+	actions := map[action]string{actKeep: "keep", actRewrite: "rewrite", actCut: "cut", actRewriteAndCut: "rewrite, cut", actRemove: "remove", actRefuse: "refuse"}
+	return fmt.Sprintf("//\t%-4s%-8s%-11s%-5s%-5s%-7s%-9s%-13s%s", r.label, names[r.role], files[r.file],
+		facts[r.below], facts[r.torn], facts[r.sealed], facts[r.unproved], actions[r.action], r.why)
 }
 
 // TestTableIsThatOfThePackageComment, row by row: conditions, action and reason.

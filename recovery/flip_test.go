@@ -25,12 +25,12 @@ func TestAFlippedBitHidesNoLostSegmentFromSettle(t *testing.T) {
 	for _, mode := range []Mode{Strict, PointInTime} {
 		d := hiddenSeal(t)
 		before := d.image()
-		_, err := Settle(Config{FS: d.fs, Dir: "log", Mode: mode, KeepLSNs: true})
+		_, err := settle(Config{FS: d.fs, Dir: "log", Mode: mode, KeepLSNs: true})
 		require.ErrorIs(t, err, segment.ErrCorrupt, "the LSNs of the lost segment would be used again")
 		require.Equal(t, before, d.image(), "a refused log stays as it is")
 	}
 
-	p, err := Settle(Config{FS: hiddenSeal(t).fs, Dir: "log", Mode: PointInTime})
+	p, err := settle(Config{FS: hiddenSeal(t).fs, Dir: "log", Mode: PointInTime})
 	require.NoError(t, err)
 	require.Equal(t, LSN(2), p.Report.Last)
 	require.NotEmpty(t, p.Report.Corruptions, "the report names the loss")
@@ -56,11 +56,11 @@ func TestPointInTimeFlipsNoBitInALogThatItRefuses(t *testing.T) {
 	c.flip(c.start(2) + 100)
 	before := d.image()
 
-	_, err := Settle(Config{FS: d.fs, Dir: "log", Mode: PointInTime, KeepLSNs: true})
+	_, err := settle(Config{FS: d.fs, Dir: "log", Mode: PointInTime, KeepLSNs: true})
 	require.ErrorIs(t, err, segment.ErrCorrupt)
 	require.Equal(t, before, d.image())
 
-	p, err := Settle(Config{FS: d.fs, Dir: "log"})
+	p, err := settle(Config{FS: d.fs, Dir: "log"})
 	require.NoError(t, err)
 	require.Len(t, p.Report.Flipped, 1)
 }

@@ -11,17 +11,17 @@ import (
 
 // decide returns the action of the table for f, and notes the row. If the row refuses the log,
 // decide reports damage, with the reason of the row before its own.
-func (p *Plan) decide(f Facts, damage *segment.CorruptError) Action {
-	r := Decide(f)
-	p.Report.Rows = append(p.Report.Rows, r.Label)
-	if r.Action == Refuse {
+func (p *Plan) decide(f facts, damage *segment.CorruptError) action {
+	r := decide(f)
+	p.Report.Rows = append(p.Report.Rows, r.label)
+	if r.action == actRefuse {
 		e := *damage
-		if e.Reason = r.Why; damage.Reason != "" {
+		if e.Reason = r.why; damage.Reason != "" {
 			e.Reason += ": " + damage.Reason
 		}
 		p.corrupt(&e)
 	}
-	return r.Action
+	return r.action
 }
 
 // judge finds the segments of the log and judges them, newest first. It stops at damage that hides
@@ -76,11 +76,11 @@ func (p *Plan) newest(live []uint64) (top *candidate, older []uint64, err error)
 		if err != nil {
 			return nil, nil, err
 		}
-		if what == Remove && p.isReady(c) && p.cut.path != c.Path {
+		if what == actRemove && p.isReady(c) && p.cut.path != c.Path {
 			p.Ready = &c.Header
 			continue
 		}
-		if what == Remove && c.ID != p.Front.Newest && c.ID != p.sealed { // both name what was durable
+		if what == actRemove && c.ID != p.Front.Newest && c.ID != p.sealed { // both name what was durable
 			p.remove(c.ID)
 		}
 	}
@@ -107,9 +107,9 @@ func (p *Plan) checkNewest(top *candidate) error {
 	if newest == 0 || top != nil && top.ID >= newest || len(p.Report.Corruptions) > 0 {
 		return nil
 	}
-	f := Facts{Role: RoleLast, File: FileAbsent}
+	f := facts{role: roleLast, file: fileAbsent}
 	if _, listed := slices.BinarySearch(p.dir.segments, newest); listed {
-		f.File = FileHeaderless
+		f.file = fileHeaderless
 	} else if p.dir.has(newest) {
 		return errMoved
 	}
@@ -118,13 +118,13 @@ func (p *Plan) checkNewest(top *candidate) error {
 }
 
 // judgeBeyond judges a segment whose opening group does not verify, and which no segment of the log
-// follows. It returns Remove or Refuse.
-func (p *Plan) judgeBeyond(c *candidate) (Action, error) {
+// follows. It returns actRemove or actRefuse.
+func (p *Plan) judgeBeyond(c *candidate) (action, error) {
 	if c.headErr != nil {
-		return p.decide(Facts{Role: RoleBeyond, File: FileHeaderless}, c.headErr), nil
+		return p.decide(facts{role: roleBeyond, file: fileHeaderless}, c.headErr), nil
 	}
 	if c.isShort() {
-		return p.decide(Facts{Role: RoleBeyond, File: FileShort}, c.short(c.Size, 0)), nil
+		return p.decide(facts{role: roleBeyond, file: fileShort}, c.short(c.Size, 0)), nil
 	}
 	size := c.Size
 	if p.isReady(c) && !p.cfg.Full { // no group is ever written under its salt
@@ -132,25 +132,25 @@ func (p *Plan) judgeBeyond(c *candidate) (Action, error) {
 	}
 	claims, err := p.scanner.Claims(&c.File, segment.HeaderSize, size)
 	if err != nil {
-		return Refuse, err
+		return actRefuse, err
 	}
 	if claims.Newer != "" {
-		return Refuse, &segment.VersionError{Path: c.Path, Offset: claims.At, What: claims.Newer}
+		return actRefuse, &segment.VersionError{Path: c.Path, Offset: claims.At, What: claims.Newer}
 	}
-	f := restFacts(RoleBeyond, segment.HeaderSize, claims)
-	if p.cfg.Live && f.Below && c.ReadFirst(c.Size) == nil {
-		return Refuse, errMoved // the writer has written the opening group since it was read
+	f := restFacts(roleBeyond, segment.HeaderSize, claims)
+	if p.cfg.Live && f.below && c.ReadFirst(c.Size) == nil {
+		return actRefuse, errMoved // the writer has written the opening group since it was read
 	}
 	what := p.decide(f, c.openErr)
 	p.Report.LostTo = max(p.Report.LostTo, claims.Last)
-	if what == Remove && f.Torn { // its records may have been acknowledged
+	if what == actRemove && f.torn { // its records may have been acknowledged
 		p.cut = cut{tornOrAmbiguous(segment.HeaderSize, claims), c.Path, segment.HeaderSize, claims.Used - segment.HeaderSize}
 	}
 	return what, nil
 }
 
 // accept makes s the last segment of the log and plans what.
-func (p *Plan) accept(s *Scan, what Action) {
+func (p *Plan) accept(s *Scan, what action) {
 	tail, lost := s.tail()
 	p.Last, p.Report.Durable, p.Report.LostTo = s, s.Durable, max(p.Report.LostTo, lost)
 	if what.rewrites() {
@@ -293,7 +293,7 @@ func (w *descent) judgeNext(pin segment.Pin) (on bool, err error) {
 	w.noteGivenUp(c)
 	if c.openErr != nil {
 		what, err := w.judgeBeyond(c)
-		if what == Remove {
+		if what == actRemove {
 			w.torn = c.ID
 		}
 		return false, err
@@ -329,7 +329,7 @@ func (p *Plan) openEarlier(pin segment.Pin, proved bool) (*candidate, error) {
 		p.sealed = max(p.sealed, pin.ID)
 	}
 	if !p.dir.has(pin.ID) && !p.passing {
-		p.decide(Facts{Role: RoleEarlier, File: FileAbsent}, &segment.CorruptError{Path: segment.Path(p.cfg.Dir, pin.ID), LSN: pin.Last, ValidBeyond: true})
+		p.decide(facts{role: roleEarlier, file: fileAbsent}, &segment.CorruptError{Path: segment.Path(p.cfg.Dir, pin.ID), LSN: pin.Last, ValidBeyond: true})
 		return nil, nil
 	}
 	c, err := p.ahead.open(p, pin.ID)
@@ -342,9 +342,9 @@ func (p *Plan) openEarlier(pin segment.Pin, proved bool) (*candidate, error) {
 	}
 	switch {
 	case c.headErr != nil:
-		p.decide(Facts{Role: RoleEarlier, File: FileHeaderless}, c.headErr)
+		p.decide(facts{role: roleEarlier, file: fileHeaderless}, c.headErr)
 	case c.openErr != nil && (proved || provesOpening(pin.Durable)):
-		p.decide(Facts{Role: RoleEarlier, Below: true}, c.openErr)
+		p.decide(facts{role: roleEarlier, below: true}, c.openErr)
 	default:
 		return c, nil
 	}

@@ -207,7 +207,7 @@ func (t *LiveTail) Next(f segment.File) *LiveTail {
 	next.Durable = t.Durable
 	next.reset()
 	next.endAt(next.at)
-	next.EndChain, next.endGroup = f.First.Chain, segment.HeaderSize
+	next.endChain, next.endGroup = f.First.Chain, segment.HeaderSize
 	next.follow()
 	return next
 }
@@ -217,7 +217,7 @@ func (t *LiveTail) follow() {
 	t.sc = new(segment.Scanner)
 	t.sc.StartAt(&t.File, t.at.End, t.at.End, t.at.EndLSN+1, 0)
 	if t.at.End > segment.HeaderSize {
-		t.sc.Follow(t.at.EndChain, t.at.watermark)
+		t.sc.Follow(t.at.endChain, t.at.watermark)
 	}
 }
 
@@ -228,7 +228,7 @@ func (t *LiveTail) StandsIn(file io.ReaderAt) bool {
 	if t.endGroup != 0 {
 		sum, err := segment.ReadSum(file, t.endGroup)
 		if !vfs.IsUnreadable(err) {
-			return err == nil && sum == t.EndChain
+			return err == nil && sum == t.endChain
 		}
 	}
 	h, err := segment.ReadHeader(file, t.Path, t.ID)

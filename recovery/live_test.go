@@ -194,7 +194,7 @@ func TestInspectReadsTheOperatingSystemsFiles(t *testing.T) {
 	p, r, err := Inspect("log")
 	require.NoError(t, err)
 	require.Equal(t, r, p.Report)
-	require.True(t, r.Verified)
+	require.True(t, p.cfg.Full)
 	require.Equal(t, []LSN{1, 2}, []LSN{r.First, r.Last})
 	require.Equal(t, []string{fmt.Sprintf("begin segment 2, which notes that %s ends at %d", segment.Name(1), a.start(1))}, p.Steps())
 	require.Equal(t, before, d.image())

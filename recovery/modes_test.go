@@ -70,7 +70,6 @@ func TestParanoidAcceptsWhatWasClosed(t *testing.T) {
 	parts[3].sync().clean()
 	p := d.plan(Paranoid)
 	require.Nil(t, p.Refusal())
-	require.True(t, p.Report.Verified)
 	d.applies(p)
 }
 
@@ -102,12 +101,10 @@ func TestOnlyWhatACrashCanTouchIsRead(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []uint64{1, 2, 3, 4, 5, 9}, p.Chain)
 	require.Equal(t, []LSN{1, 10}, []LSN{p.Report.First, p.Report.Last})
-	require.False(t, p.Report.Verified)
 	require.Equal(t, []string{segment.Name(5), segment.Name(9), "FRONT"}, names())
 
 	p, err = Examine(Config{FS: fsys, Dir: "log", Full: true})
 	require.NoError(t, err)
-	require.True(t, p.Report.Verified)
 	require.Len(t, names(), 7)
 	_, err = Examine(Config{FS: fsys, Dir: "log", Mode: Paranoid})
 	require.NoError(t, err)
@@ -197,7 +194,7 @@ func (d *dir) renew(p *Plan) {
 	if p.GivenUp {
 		o.Compat = segment.CompatGivenUp
 	}
-	require.NoError(d, next.w.Open(o, p.Meta, p.Next, drafts(p.Next, 0, "", false), false))
+	require.NoError(d, next.w.Open(o, p.Meta, 0, p.Next, drafts(p.Next, 0, "", false), false))
 	next.sync().mark()
 }
 

@@ -144,7 +144,7 @@ func (s *Scan) passGap() bool {
 	at.metaUnknown = at.metaUnknown || s.exhausted || s.sc.Off() > groupEnd || group.Frames > group.Records
 	s.Index.Gap()
 	at.End, at.EndFrame = s.sc.Off(), s.sc.Off()
-	at.frameChain, at.inBatch = at.EndChain, false
+	at.frameChain, at.inBatch = at.endChain, false
 	s.good, s.before = *at, *at
 	return !s.exhausted
 }
@@ -181,7 +181,7 @@ func (s *Scan) endPassage() {
 	case s.pin != nil && len(s.gaps) > 0 && (s.exhausted || s.X == s.pin.Length):
 		s.reach(s.pin.Last + 1)
 		s.X = s.pin.Length
-		s.at.End, s.at.EndFrame, s.at.EndChain = s.X, s.X, s.pin.Chain
+		s.at.End, s.at.EndFrame, s.at.endChain = s.X, s.X, s.pin.Chain
 		s.endAt(s.at)
 	case s.openGap() != nil:
 		s.reach(max(s.EndLSN+1, s.frontLSN))

@@ -274,12 +274,12 @@ func (p *Plan) conclude() {
 	r := &p.Report
 	p.concludePassing()
 	p.reportSteps()
-	r.Verified, r.Segments = p.cfg.Full, len(p.Chain)
+	r.Segments = len(p.Chain)
 	r.Tail, r.CutPath, r.CutAt, r.CutBytes = p.cut.tail, p.cut.path, p.cut.off, p.cut.size
 	p.Next = p.Front.First
 	if s := p.Last; s != nil {
 		p.Next, p.Pin, p.Meta, p.MetaCodec = s.EndLSN+1, s.Pin(), s.Meta, s.MetaCodec
-		r.LostFrom, r.Closed = p.Next, s.Closed && s.claims.Zero
+		r.LostFrom, r.Closed = p.Next, s.closed && s.claims.Zero
 	}
 	if p.Front.Ended && p.refusal == nil {
 		r.Closed = true

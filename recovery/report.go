@@ -59,7 +59,6 @@ type Report struct {
 	Quarantined  []string                // names of segments that were set aside: after damage, or as a [Surplus]
 	Strays       []string                // names of files that never were part of the log; they are left alone
 	Corruptions  []*segment.CorruptError // why the log is refused; PointInTime: why it ends there
-	Verified     bool                    // every segment was read in full
 	Rows         []string                // labels of the decision table, in the order of the decisions
 	Flipped      []Place                 // bytes of the tail in which [Settle] has flipped a bit back
 
@@ -80,7 +79,7 @@ func (r Report) String() string {
 	if len(r.Corruptions) == 0 {
 		log += fmt.Sprintf(": segments: %d, records %d to %d, known to be durable up to %d", r.Segments, r.First, r.Last, r.Durable)
 	}
-	lines := []string{log, r.TailText()}
+	lines := []string{log, r.tailText()}
 	add := func(when bool, format string, arg any) {
 		if when {
 			lines = append(lines, fmt.Sprintf(format, arg))
@@ -110,8 +109,8 @@ func (r Report) String() string {
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// TailText says how the log ends, and which records may be lost there.
-func (r Report) TailText() string {
+// tailText says how the log ends, and which records may be lost there.
+func (r Report) tailText() string {
 	s := "tail " + r.Tail.String()
 	if r.Closed {
 		s += ", closed in order"

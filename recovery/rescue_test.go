@@ -286,7 +286,7 @@ func TestRescueBesideAWriterFindsNoDamage(t *testing.T) {
 		"rotate": func(p, _ *part) { p.group(1).sync().seal(p.next(4, 1).sync()) },
 		ahead: func(p, ready *part) {
 			o := segment.Opening{Prev: p.group(1).sync().w.End(), Irregular: 1}
-			require.NoError(p.d, ready.w.Open(o, nil, p.w.Next(), drafts(p.w.Next(), 1, "", false), false))
+			require.NoError(p.d, ready.w.Open(o, nil, 0, p.w.End().Last+1, drafts(p.w.End().Last+1, 1, "", false), false))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -197,11 +197,11 @@ func (s *salvage) climb(at *candidate) (next *candidate, err error) {
 		}
 	}
 	f := scan.earlierFacts(proved)
-	if what := s.decide(f, scan.damage(f)); what == Keep || what == Rewrite {
+	if what := s.decide(f, scan.damage(f)); what == actKeep || what == actRewrite {
 		s.rewrite(scan)
 		return next, nil
 	}
-	s.accept(scan, RewriteAndCut)
+	s.accept(scan, actRewriteAndCut)
 	return nil, nil
 }
 
@@ -220,8 +220,8 @@ func (s *salvage) endIn(at *candidate) error {
 	s.noteCodecs(scan)
 	f := scan.lastFacts()
 	what := s.decide(f, scan.damage(f))
-	if what == Refuse {
-		what = RewriteAndCut
+	if what == actRefuse {
+		what = actRewriteAndCut
 	}
 	s.accept(scan, what)
 	s.Renew = s.Renew || scan.passed // Strict refuses that damage in the last segment

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 
+	"github.com/tidemark/tidemark/index"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -15,7 +16,7 @@ type Scan struct {
 
 	// Where the segment ends. endAt sets these.
 	End        int64
-	EndChain   uint64 // checksum of the last group header before End
+	endChain   uint64 // checksum of the last group header before End
 	EndLSN     LSN
 	EndFrame   int64  // the end of the last frame; End if a pin ends the segment, which covers the marks too
 	Meta       []byte // in force, as it is stored; nil: never set
@@ -23,13 +24,13 @@ type Scan struct {
 	endGroup   int64
 	frameChain uint64
 
-	Index   *segment.Index // of the records before End
-	X       int64          // the first position that does not verify, or Size
-	Why     error          // what does not verify at X; nil at the end
-	Proved  int64          // W, the highest watermark claimed
-	Durable LSN            // the last LSN that Proved covers
-	Closed  bool           // the last group is a mark of Close
-	Key     segment.KeyID  // of the last record before End; 0: it has none, or the segment has no record
+	Index   *index.Index  // of the records before End
+	X       int64         // the first position that does not verify, or Size
+	why     error         // what does not verify at X; nil at the end
+	Proved  int64         // W, the highest watermark claimed
+	Durable LSN           // the last LSN that Proved covers
+	closed  bool          // the last group is a mark of Close
+	Key     segment.KeyID // of the last record before End; 0: it has none, or the segment has no record
 
 	// With [Config.PassDamage].
 	Lost  *segment.CorruptError // why nothing in the file verifies; nil: something does
@@ -64,7 +65,7 @@ type Scan struct {
 // ending is a place where a segment can end, and what is true there. See [Scan] for the fields.
 type ending struct {
 	End      int64
-	EndChain uint64
+	endChain uint64
 	EndLSN   LSN
 	EndFrame int64
 	Meta     []byte
@@ -75,7 +76,7 @@ type ending struct {
 
 	endGroup   int64  // offset of the last group header
 	watermark  int64  // in that header
-	frameChain uint64 // as EndChain, at EndFrame
+	frameChain uint64 // as endChain, at EndFrame
 	inBatch    bool   // the batch goes on after End
 }
 
@@ -104,7 +105,7 @@ func (s *Scan) HasOwnHead() bool { return !s.hidden }
 
 // endAt ends the segment at e.
 func (s *Scan) endAt(e ending) {
-	s.End, s.EndChain, s.EndLSN, s.EndFrame = e.End, e.EndChain, e.EndLSN, e.EndFrame
+	s.End, s.endChain, s.EndLSN, s.EndFrame = e.End, e.endChain, e.EndLSN, e.EndFrame
 	s.Meta, s.endGroup, s.frameChain = e.Meta, e.endGroup, e.frameChain
 	s.MetaCodec, s.Key = e.codec, e.key
 	s.metaUnknown = e.metaUnknown
@@ -136,7 +137,7 @@ func (s *Scan) run() error {
 
 // reset puts the state of the scan before the opening group.
 func (s *Scan) reset() {
-	s.Index = new(segment.Index)
+	s.Index = new(index.Index)
 	s.at = ending{End: segment.HeaderSize, EndFrame: segment.HeaderSize, EndLSN: s.First.Base - 1}
 	if h := s.head; h != nil {
 		s.at.Meta, s.at.codec = h.before.Meta, h.before.MetaCodec
@@ -150,11 +151,11 @@ func (s *Scan) goOn() error {
 	stop := s.sc.Stop()
 	switch {
 	case sealed: // it ends the segment, whatever the pin says
-		s.X, s.Why, s.inGroup = s.sc.GroupOff(), nil, false
+		s.X, s.why, s.inGroup = s.sc.GroupOff(), nil, false
 	case stop.Kind == segment.StopRead, stop.Kind == segment.StopVersion:
 		return stop.Err
 	default:
-		s.X, s.Why = stop.Off, stop.Err
+		s.X, s.why = stop.Off, stop.Err
 		s.groupEnd, s.inGroup = s.sc.GroupEnd()
 	}
 	switch {
@@ -207,14 +208,14 @@ func (s *Scan) takeGroup(g segment.Group) {
 	if g.Kind == segment.KindSeal {
 		return
 	}
-	s.Closed = isMarkOfClose(g)
+	s.closed = isMarkOfClose(g)
 	s.groupLast = g.End() - 1
-	s.at.EndChain, s.at.endGroup, s.at.watermark = g.Sum, s.at.End, g.Durable
+	s.at.endChain, s.at.endGroup, s.at.watermark = g.Sum, s.at.End, g.Durable
 }
 
 func (s *Scan) takeFrame(f *segment.Frame) {
 	at := &s.at
-	at.End, at.EndFrame, at.frameChain, at.inBatch = f.End(), f.End(), at.EndChain, f.More
+	at.End, at.EndFrame, at.frameChain, at.inBatch = f.End(), f.End(), at.endChain, f.More
 	switch f.Type {
 	case segment.TypeRecord:
 		s.reach(f.LSN)
@@ -239,7 +240,7 @@ func (s *Scan) pass() {
 		meta, codec = s.good.Meta, s.good.codec
 	}
 	at.End, at.EndFrame, at.EndLSN = s.sc.Off(), s.sc.Off(), s.sc.NextLSN()-1
-	at.frameChain, at.inBatch = at.EndChain, false
+	at.frameChain, at.inBatch = at.endChain, false
 	s.good = *at
 	s.good.Meta, s.good.codec = meta, codec
 }
@@ -329,7 +330,7 @@ func (s *Scan) checkReplaced() error {
 // Pin returns the pin that ends the segment. It is at End, or before the marks that follow the last
 // frame if no watermark covers them: a crash may still take those marks.
 func (s *Scan) Pin() segment.Pin {
-	pin := segment.Pin{ID: s.ID, Salt: s.Header.Salt, Length: s.End, Durable: s.End, Chain: s.EndChain, Last: s.EndLSN}
+	pin := segment.Pin{ID: s.ID, Salt: s.Header.Salt, Length: s.End, Durable: s.End, Chain: s.endChain, Last: s.EndLSN}
 	if s.EndFrame <= s.Proved && s.Proved < s.End {
 		pin.Length, pin.Durable, pin.Chain = s.EndFrame, s.EndFrame, s.frameChain
 	}

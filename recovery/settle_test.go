@@ -33,7 +33,7 @@ func TestSettleTakesWhatTheLastLookFound(t *testing.T) {
 		if damagedAtFirst {
 			a.rot(off)
 		}
-		p, err := Settle(Config{FS: afterFirstLook(d.fs, a.w.Path(), func() { a.rot(off) }), Dir: "log"})
+		p, err := settle(Config{FS: afterFirstLook(d.fs, a.w.Path(), func() { a.rot(off) }), Dir: "log"})
 		require.NoError(t, err)
 		if damagedAtFirst {
 			require.Equal(t, LSN(3), p.Report.Last)
@@ -48,7 +48,7 @@ func TestSettleTakesWhatTheLastLookFound(t *testing.T) {
 func TestALogThatIsAnotherEachTimeIsNotOpened(t *testing.T) {
 	d := newDir(t)
 	a := d.root(1, 1, 2).sync().mark().group(1)
-	_, err := Settle(Config{FS: vfs.Wrap(d.fs, func(c vfs.Call, do func(int) (int, error)) (int, error) {
+	_, err := settle(Config{FS: vfs.Wrap(d.fs, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 		if c.Op == vfs.List { // an examination begins
 			a.rot(a.start(2) + 100)
 		}

@@ -94,7 +94,7 @@ func drafts(lsn LSN, n int, meta string, more bool) []byte {
 func (d *dir) root(id uint64, base LSN, n int) *part {
 	d.Helper()
 	p := d.ready(id)
-	require.NoError(d, p.w.Open(segment.Opening{Irregular: id}, nil, base, drafts(base, n, "", false), false))
+	require.NoError(d, p.w.Open(segment.Opening{Irregular: id}, nil, 0, base, drafts(base, n, "", false), false))
 	return p.wrote()
 }
 
@@ -119,7 +119,7 @@ func (p *part) pinned(pin segment.Pin, id uint64, n int) *part {
 		require.NoError(p.d, err)
 		o.Irregular = first.Irregular
 	}
-	require.NoError(p.d, q.w.Open(o, nil, pin.Last+1, drafts(pin.Last+1, n, "", false), false))
+	require.NoError(p.d, q.w.Open(o, nil, 0, pin.Last+1, drafts(pin.Last+1, n, "", false), false))
 	return q.wrote()
 }
 
@@ -128,7 +128,7 @@ func (p *part) at(lsn LSN) segment.Pin {
 	p.d.Helper()
 	first, err := firstOf(p.w.File(), p.w.Path(), p.w.Header(), room)
 	require.NoError(p.d, err)
-	end, chain, err := fileOf(p.w.File(), p.w.Path(), p.w.Header(), first).Locate(p.w.Off(), lsn)
+	end, chain, err := fileOf(p.w.File(), p.w.Path(), p.w.Header(), first).Locate(nil, p.w.Off(), lsn)
 	require.NoError(p.d, err)
 	return segment.Pin{ID: p.id, Salt: p.w.Header().Salt, Length: end, Durable: end, Chain: chain, Last: lsn}
 }
@@ -136,14 +136,14 @@ func (p *part) at(lsn LSN) segment.Pin {
 // group adds a group of n records.
 func (p *part) group(n int) *part {
 	p.d.Helper()
-	require.NoError(p.d, p.w.Write(drafts(p.w.Next(), n, "", false)))
+	require.NoError(p.d, p.w.Write(drafts(p.w.End().Last+1, n, "", false)))
 	return p.wrote()
 }
 
 // batch adds a group of one batch, of meta and n records.
 func (p *part) batch(meta string, n int) *part {
 	p.d.Helper()
-	require.NoError(p.d, p.w.Write(drafts(p.w.Next(), n, meta, true)))
+	require.NoError(p.d, p.w.Write(drafts(p.w.End().Last+1, n, meta, true)))
 	return p.wrote()
 }
 
@@ -484,3 +484,6 @@ func firstOf(r io.ReaderAt, path string, h segment.Header, size int64) (segment.
 	err := f.ReadFirst(size)
 	return f.First, err
 }
+
+// settle is Settle for a caller that accepts each plan.
+func settle(cfg Config) (*Plan, error) { return Settle(cfg, func(*Plan) error { return nil }) }

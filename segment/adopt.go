@@ -18,7 +18,7 @@ import (
 // of the opening group, and a recovery that rewrites this group writes that copy too. After the first write the
 // file no longer matches FRONT, so no later Adopt relies on a copy that this one has left unsynced.
 //
-// The error is [ErrLinked] if the file has another name. After any error the caller removes the file.
+// Adopt fails if the file has another name. After any error the caller removes the file.
 func Adopt(fsys vfs.FS, dir string, h Header, salt uint64, now int64) (*Writer, error) {
 	path := Path(dir, h.ID)
 	file, err := fsys.Open(path, vfs.ReadWrite)
@@ -45,7 +45,7 @@ func checkAdoptable(file vfs.File, path string, h Header) error {
 		return err
 	}
 	if info.Links != 1 {
-		return ErrLinked
+		return errLinked
 	}
 	if info.Sparse && file.InPlace() { // other file systems may never reserve space
 		return fmt.Errorf("segment: %s: the file has holes, as in a sparse copy", path)

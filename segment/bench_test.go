@@ -15,7 +15,7 @@ import (
 func filled(b *testing.B, n int, size func(i int) int) *seg {
 	b.Helper()
 	s := create(b, memfs.NewMem(), header(8))
-	require.NoError(b, s.w.Open(Opening{Irregular: s.w.Header().ID}, nil, 1, drafts(), false))
+	require.NoError(b, s.w.Open(Opening{Irregular: s.w.Header().ID}, nil, 0, 1, drafts(), false))
 	for i := 0; s.w.Off() < 1<<20; {
 		buf := drafts()
 		for range n {
@@ -69,7 +69,7 @@ func BenchmarkRead(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				if lsn += 61; lsn >= s.w.Next() {
+				if lsn += 61; lsn >= s.w.next {
 					lsn = 1 + lsn%61
 				}
 			}

@@ -62,7 +62,7 @@ func EndDraft(b []byte, at int, c Codec) []byte {
 	n := len(b) - at - FrameHeaderSize
 	binary.LittleEndian.PutUint32(b[at+frmLength:], uint32(n))
 	SetCodec(b[at:], c)
-	HashDraft(b[at:])
+	hashDraft(b[at:])
 	return appendPadding(b, n)
 }
 

@@ -119,8 +119,8 @@ func SetAside(fsys vfs.FS, path string, least, most int64) (spare string, err er
 //	syncdir
 //
 // Before the write, Reuse cuts the file to size, or reserves what it lacks and writes zeros there,
-// as Create does. If there is no space for that, the segment is as large as the file. The error is
-// [ErrLinked] if the file has got another name meanwhile. After any error Reuse removes the file,
+// as Create does. If there is no space for that, the segment is as large as the file. Reuse fails
+// if the file has got another name meanwhile. After any error Reuse removes the file,
 // if it can. After a [SyncError] nothing is known of the file.
 func Reuse(fsys vfs.FS, dir, spare string, h Header, size int64, zeros func(written, of int64) bool) (*Writer, error) {
 	file, err := fsys.Open(spare, vfs.ReadWrite)
@@ -143,9 +143,9 @@ func Reuse(fsys vfs.FS, dir, spare string, h Header, size int64, zeros func(writ
 	return w, err
 }
 
-// ErrLinked is the error of [Reuse], [Adopt], [Writer.Seal] and [Writer.Trim] for a file that has another
+// errLinked is the error of [Reuse], [Adopt], [Writer.Seal] and [Writer.Trim] for a file that has another
 // name, as in a backup made of hard links.
-var ErrLinked = errors.New("segment: the file has another name")
+var errLinked = errors.New("segment: the file has another name")
 
 // resize makes file as large as size, or leaves it smaller if there is no space. It returns the
 // size.
@@ -155,7 +155,7 @@ func resize(file vfs.File, size int64, zeros func(written, of int64) bool) (int6
 	case err != nil:
 		return 0, err
 	case info.Links != 1:
-		return 0, ErrLinked
+		return 0, errLinked
 	case info.Size > size:
 		return size, file.Truncate(size)
 	case info.Size == size:

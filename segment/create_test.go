@@ -83,7 +83,7 @@ func TestSetAsideRefuses(t *testing.T) {
 	require.Empty(t, spare)
 	require.NoError(t, fsys.Rename(Path("log", 1), "log/0000000000000001.tmp"))
 	_, err = Reuse(fsys, "log", "log/0000000000000001.tmp", header(8), 20<<10, nil)
-	require.ErrorIs(t, err, ErrLinked)
+	require.ErrorIs(t, err, errLinked)
 	names, err := fsys.List("log")
 	require.NoError(t, err)
 	require.Empty(t, names)

@@ -47,8 +47,8 @@ const (
 	typeIndex   Type = 5
 )
 
-// FlagMore says that the next frame belongs to the same batch. Section 4.
-const FlagMore = 1 << 0
+// flagMore says that the next frame belongs to the same batch. Section 4.
+const flagMore = 1 << 0
 
 const (
 	groupMagic   = 0xf71d
@@ -65,7 +65,7 @@ type Group struct {
 	Base    LSN
 	Durable int64
 	Chain   uint64
-	Body    uint64
+	body    uint64
 	Sum     uint64
 }
 
@@ -115,7 +115,7 @@ func (g *Group) encode(b []byte, salt uint64, off int64) {
 	binary.LittleEndian.PutUint64(b[grpBase:], uint64(g.Base))
 	binary.LittleEndian.PutUint64(b[grpDurable:], uint64(g.Durable))
 	binary.LittleEndian.PutUint64(b[grpChain:], g.Chain)
-	binary.LittleEndian.PutUint64(b[grpBody:], g.Body)
+	binary.LittleEndian.PutUint64(b[grpBody:], g.body)
 	binary.LittleEndian.PutUint64(b[grpZero:], 0)
 	g.Sum = groupSum(b, salt, off)
 	binary.LittleEndian.PutUint64(b[grpSum:], g.Sum)
@@ -132,7 +132,7 @@ func decodeGroup(b []byte) Group {
 		Base:    LSN(binary.LittleEndian.Uint64(b[grpBase:])),
 		Durable: int64(min(binary.LittleEndian.Uint64(b[grpDurable:]), math.MaxInt64)),
 		Chain:   binary.LittleEndian.Uint64(b[grpChain:]),
-		Body:    binary.LittleEndian.Uint64(b[grpBody:]),
+		body:    binary.LittleEndian.Uint64(b[grpBody:]),
 		Sum:     binary.LittleEndian.Uint64(b[grpSum:]),
 	}
 }
@@ -201,7 +201,7 @@ func AppendDraft(dst []byte, t Type, more bool, data []byte) []byte {
 	at := len(dst)
 	dst = appendDraftHeader(dst, t, more, len(data), 0)
 	dst = append(dst, data...)
-	HashDraft(dst[at:])
+	hashDraft(dst[at:])
 	return appendPadding(dst, len(data))
 }
 
@@ -216,14 +216,14 @@ func AppendParts(dst []byte, parts [][]byte) []byte {
 	for _, part := range parts {
 		dst = append(dst, part...)
 	}
-	HashDraft(dst[at:])
+	hashDraft(dst[at:])
 	return appendPadding(dst, n)
 }
 
 func appendDraftHeader(dst []byte, t Type, more bool, n int, hash uint64) []byte {
 	var flags byte
 	if more {
-		flags = FlagMore
+		flags = flagMore
 	}
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(n))
 	dst = append(dst, byte(t), flags, 0, 0)
@@ -253,7 +253,7 @@ func newerFrame(b []byte) string {
 	if t := Type(b[frmType]); t == 0 || t > typeIndex && t < firstSkipped {
 		return fmt.Sprintf("frame type %d", t)
 	}
-	if f := b[frmFlags]; f > FlagMore && (f%(1<<codecShift) > FlagMore || !codecOf(b).Suits(Type(b[frmType]))) {
+	if f := b[frmFlags]; f > flagMore && (f%(1<<codecShift) > flagMore || !codecOf(b).Suits(Type(b[frmType]))) {
 		return fmt.Sprintf("frame flags %#x", f)
 	}
 	if s := binary.LittleEndian.Uint16(b[frmSkip:]); s != 0 {
@@ -263,7 +263,7 @@ func newerFrame(b []byte) string {
 }
 
 // AppendRoom appends a draft with n zero bytes of data. The caller fills [DraftData] and then calls
-// [HashDraft] or [Redraft].
+// [Redraft].
 func AppendRoom(dst []byte, t Type, more bool, n int) []byte {
 	dst = appendDraftHeader(dst, t, more, n, 0)
 	at := len(dst)
@@ -283,18 +283,18 @@ func DraftData(b []byte) []byte {
 	return b[FrameHeaderSize:][:n:n]
 }
 
-// HashDraft sets the hash of the draft that begins at b to that of its data.
-func HashDraft(b []byte) {
+// hashDraft sets the hash of the draft that begins at b to that of its data.
+func hashDraft(b []byte) {
 	binary.LittleEndian.PutUint64(b[frmSum:], Hash(DraftData(b)))
 }
 
 // Redraft makes the frames in b drafts again, after the write that had finished them failed.
 func Redraft(b []byte) {
 	for len(b) > 0 {
-		HashDraft(b)
+		hashDraft(b)
 		b = b[FrameSize(len(DraftData(b))):]
 	}
 }
 
 // EndBatch makes the draft that begins at b the last of its batch.
-func EndBatch(b []byte) { b[frmFlags] &^= FlagMore }
+func EndBatch(b []byte) { b[frmFlags] &^= flagMore }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/index"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
@@ -27,7 +28,7 @@ func TestAFrameThatWentAstrayIsNotRead(t *testing.T) {
 	}
 	const size = FrameHeaderSize + 8
 	s, off := attempt(77, 1, "written!")
-	x := new(Index)
+	x := new(index.Index)
 	x.Add(0, off)
 	var d Reader
 	read := func(b []byte) (string, error) {

@@ -145,12 +145,12 @@ func (o Opening) drafts(meta []byte, c Codec, joined bool) []byte {
 // Seal is the content of the seal of a segment. Section 6.
 type Seal struct {
 	Length   int64
-	Chain    uint64
+	chain    uint64
 	Last     LSN
 	Records  uint64
 	Next     uint64
 	NextSalt uint64
-	Time     int64 // nanoseconds since 1970
+	time     int64 // nanoseconds since 1970
 	index    byte
 }
 
@@ -166,19 +166,18 @@ const (
 	selIndex   = 56
 	selZero    = 57
 
-	indexNone   = 0
 	indexSparse = 1
 )
 
 func (s Seal) encode() []byte {
 	b := make([]byte, sealSize)
 	binary.LittleEndian.PutUint64(b[selLength:], uint64(s.Length))
-	binary.LittleEndian.PutUint64(b[selChain:], s.Chain)
+	binary.LittleEndian.PutUint64(b[selChain:], s.chain)
 	binary.LittleEndian.PutUint64(b[selLast:], uint64(s.Last))
 	binary.LittleEndian.PutUint64(b[selRecords:], s.Records)
 	binary.LittleEndian.PutUint64(b[selNext:], s.Next)
 	binary.LittleEndian.PutUint64(b[selSalt:], s.NextSalt)
-	binary.LittleEndian.PutUint64(b[selTime:], uint64(s.Time))
+	binary.LittleEndian.PutUint64(b[selTime:], uint64(s.time))
 	b[selIndex] = s.index
 	return b
 }
@@ -197,12 +196,12 @@ func decodeSeal(b []byte) (s Seal, ok bool) {
 	}
 	return Seal{
 		Length:   int64(binary.LittleEndian.Uint64(b[selLength:])),
-		Chain:    binary.LittleEndian.Uint64(b[selChain:]),
+		chain:    binary.LittleEndian.Uint64(b[selChain:]),
 		Last:     LSN(binary.LittleEndian.Uint64(b[selLast:])),
 		Records:  binary.LittleEndian.Uint64(b[selRecords:]),
 		Next:     binary.LittleEndian.Uint64(b[selNext:]),
 		NextSalt: binary.LittleEndian.Uint64(b[selSalt:]),
-		Time:     int64(binary.LittleEndian.Uint64(b[selTime:])),
+		time:     int64(binary.LittleEndian.Uint64(b[selTime:])),
 		index:    b[selIndex],
 	}, true
 }

@@ -10,18 +10,14 @@ import (
 	"github.com/tidemark/tidemark/index"
 )
 
-// Index maps the records of a segment to the offsets of their frames.
-type Index = index.Index
-
 // First is the content of the opening step of a segment. Section 5.
 type First struct {
 	Opening
-	Base    LSN
-	End     int64  // offset after the frames of the step that come before its first record
-	Step    int64  // offset after the whole step; a copy needs that much, even if a pin ends the segment earlier
-	Chain   uint64 // checksum of the header of the opening group
-	Meta    []byte // in force before the first batch, as it is stored
-	HasMeta bool
+	Base  LSN
+	End   int64  // offset after the frames of the step that come before its first record
+	Step  int64  // offset after the whole step; a copy needs that much, even if a pin ends the segment earlier
+	Chain uint64 // checksum of the header of the opening group
+	Meta  []byte // in force before the first batch, as it is stored; nil: none
 }
 
 // openingChunk is how many bytes [File.ReadFirst] reads at a time. Most opening steps have a few
@@ -70,7 +66,7 @@ func (f *File) readFirst(size int64) (First, error) {
 		}
 		f := s.Frame()
 		if f.Type == TypeMeta && n == 0 {
-			first.Meta, first.HasMeta = append([]byte{}, f.Data...), true
+			first.Meta = append([]byte{}, f.Data...)
 		}
 		if s.next == g.Base { // no record yet
 			first.End = f.End()
@@ -91,7 +87,7 @@ func (s *Scanner) firstError() error {
 
 // ReadSeal reads the seal after the segment's end. The file has size bytes. ok is false if there is
 // no valid seal. x is nil if the seal has no valid index. The error is that of the file.
-func (f *File) ReadSeal(end, size int64) (seal Seal, x *Index, ok bool, err error) {
+func (f *File) ReadSeal(end, size int64) (seal Seal, x *index.Index, ok bool, err error) {
 	off := align(end, f.Header.Unit)
 	if off+GroupHeaderSize > size {
 		return seal, nil, false, nil
@@ -129,18 +125,10 @@ func (s *Scanner) readError() error {
 // and the checksum of the header of its group. If lsn is the LSN before the segment's base, the
 // place is before its first record, after the opening frame and any metas there. If the record is
 // not found below limit, or a frame before it does not verify, the error is a [CorruptError].
-func (f *File) Locate(limit int64, lsn LSN) (end int64, chain uint64, err error) {
-	if lsn+1 == f.First.Base {
-		return f.First.End, f.First.Chain, nil
-	}
-	var s Scanner
-	s.Start(f, limit)
-	return s.locate(lsn)
-}
-
-// LocateBy is [File.Locate], and reads little more than the group of the record. It does not notice
-// damage before that part. If x is nil or does not help, it calls Locate.
-func (f *File) LocateBy(x *Index, limit int64, lsn LSN) (end int64, chain uint64, err error) {
+//
+// With the index x, Locate reads little more than the group of the record, and does not notice damage
+// before that part. x may be nil.
+func (f *File) Locate(x *index.Index, limit int64, lsn LSN) (end int64, chain uint64, err error) {
 	var s Scanner
 	base := f.First.Base
 	// The index has no headers. So each scan begins earlier, until one passes that of the group.
@@ -158,7 +146,17 @@ func (f *File) LocateBy(x *Index, limit int64, lsn LSN) (end int64, chain uint64
 		}
 		back = lsn - base - LSN(at.Ordinal)
 	}
-	return f.Locate(limit, lsn)
+	return f.locateFromStart(limit, lsn)
+}
+
+// locateFromStart is Locate without an index.
+func (f *File) locateFromStart(limit int64, lsn LSN) (end int64, chain uint64, err error) {
+	if lsn+1 == f.First.Base {
+		return f.First.End, f.First.Chain, nil
+	}
+	var s Scanner
+	s.Start(f, limit)
+	return s.locate(lsn)
 }
 
 // locate scans up to record lsn.
@@ -185,13 +183,13 @@ func (s *Scanner) locate(lsn LSN) (end int64, chain uint64, err error) {
 // BuildIndex scans the segment up to end and returns a new index. It passes damage as
 // [Scanner.Resume] does, so the index leads to every record that verifies. The error is a
 // [VersionError], or that of the file.
-func (f *File) BuildIndex(end int64) (*Index, error) {
+func (f *File) BuildIndex(end int64) (*index.Index, error) {
 	return f.BuildIndexFunc(end, func(LSN) {})
 }
 
 // BuildIndexFunc is [File.BuildIndex], and calls sound for each record that verifies, in order.
-func (f *File) BuildIndexFunc(end int64, sound func(LSN)) (*Index, error) {
-	x := new(Index)
+func (f *File) BuildIndexFunc(end int64, sound func(LSN)) (*index.Index, error) {
+	x := new(index.Index)
 	var s Scanner
 	s.Start(f, end)
 	s.Between(f.First.Base, 0) // the opening group may be lost
@@ -231,7 +229,7 @@ func (d *Reader) Frame() *Frame { return d.scan.Frame() }
 // Read appends the stored data of record lsn to dst. x says where to look. Read reads nothing at or after
 // limit. If the record, or a frame on the way to it, does not verify, the error is a
 // [CorruptError]. See also [ErrNoRecord].
-func (d *Reader) Read(f *File, x *Index, lsn LSN, limit int64, dst []byte) ([]byte, error) {
+func (d *Reader) Read(f *File, x *index.Index, lsn LSN, limit int64, dst []byte) ([]byte, error) {
 	base := f.First.Base
 	ordinal := lsn - base
 	if ordinal > math.MaxUint32 {
@@ -249,7 +247,7 @@ func (d *Reader) Read(f *File, x *Index, lsn LSN, limit int64, dst []byte) ([]by
 		return dst, ErrNoRecord
 	}
 	s.StartAt(f, limit, at.Off, base+LSN(at.Ordinal), reach(at, next, uint32(ordinal), limit))
-	s.SkipTo(lsn) // if that ends the scan, Next returns StepEnd
+	s.skipTo(lsn) // if that ends the scan, Next returns StepEnd
 	for {
 		switch s.Next() {
 		case StepFrame:

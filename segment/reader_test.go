@@ -32,7 +32,7 @@ func long(t testing.TB, unit int64, groups, records, size int) *seg {
 }
 
 // read reads one record, of which the base is 10, by way of x.
-func (s *seg) read(d *Reader, b []byte, x *Index, lsn LSN) ([]byte, error) {
+func (s *seg) read(d *Reader, b []byte, x *index.Index, lsn LSN) ([]byte, error) {
 	return d.Read(fileOf(bytes.NewReader(b), "x", s.w.Header(), First{Base: 10}), x, lsn, int64(len(b)), nil)
 }
 
@@ -42,16 +42,16 @@ func TestReadFindsEveryRecord(t *testing.T) {
 			b := s.bytes()
 			built, err := fileOf(bytes.NewReader(b), "x", s.w.Header(), First{Base: 10}).BuildIndex(s.w.Off())
 			require.NoError(t, err)
-			one := new(Index)
+			one := new(index.Index)
 			one.Add(0, s.records()[0].Off)
-			for _, x := range []*Index{s.w.Index(), built, one} {
+			for _, x := range []*index.Index{s.w.Index(), built, one} {
 				var d Reader
 				for _, f := range s.records() {
 					got, err := s.read(&d, b, x, f.LSN)
 					require.NoError(t, err)
 					require.True(t, bytes.Equal(f.Data, got))
 				}
-				for _, lsn := range []LSN{0, 9, s.w.Next(), s.w.Next() + 100, 1 << 33, 1<<64 - 1} {
+				for _, lsn := range []LSN{0, 9, s.w.next, s.w.next + 100, 1 << 33, 1<<64 - 1} {
 					_, err := s.read(&d, b, x, lsn)
 					require.ErrorIs(t, err, ErrNoRecord, "LSN %d", lsn)
 				}
@@ -81,7 +81,7 @@ func TestReadAppendsAndReadsNothingBehindItsLimit(t *testing.T) {
 func TestReadOfASmallRecordReadsLittle(t *testing.T) {
 	s := create(t, memfs.NewMem(), header(8)).open(Pin{}, 10, "", rec(10), rec(8<<20), rec(20)).sync()
 	b := s.bytes()
-	one := new(Index)
+	one := new(index.Index)
 	one.Add(0, s.records()[0].Off)
 	for _, f := range []Frame{s.records()[0], s.records()[2]} {
 		var d Reader
@@ -139,17 +139,17 @@ func (w *watched) ReadAt(p []byte, off int64) (int, error) {
 func TestWrongIndexEntryCannotReturnAnotherRecord(t *testing.T) {
 	s := create(t, memfs.NewMem(), header(512)).open(Pin{}, 10, "m", rec(16), rec(16))
 	s.group(rec(16), rec(16).and(), meta("m"), rec(16)).mark().group(rec(16), rec(0), rec(0)).sync()
-	b, last := s.bytes(), s.w.Next()
+	b, last := s.bytes(), s.w.next
 	var d Reader
 	right := 0
 	for off := int64(0); off < int64(len(b)); off += 8 {
 		for ordinal := range uint32(last - 10) {
-			x, two := new(Index), new(Index)
+			x, two := new(index.Index), new(index.Index)
 			x.Add(ordinal, off)
 			two.Add(ordinal, off)
 			two.Add(ordinal+16, off+index.Step) // records of 256 bytes, it says
 			for _, f := range s.records() {
-				for _, x := range []*Index{x, two} {
+				for _, x := range []*index.Index{x, two} {
 					got, err := s.read(&d, b, x, f.LSN)
 					if err == nil {
 						require.True(t, bytes.Equal(f.Data, got), "LSN %d by way of ordinal %d at %d: %x", f.LSN, ordinal, off, got)
@@ -172,7 +172,7 @@ func TestReadBelievesNoDamage(t *testing.T) {
 	eachUnit(t, func(t *testing.T, unit int64) {
 		s := create(t, memfs.NewMem(), header(unit)).open(Pin{}, 10, "m", rec(16), rec(16))
 		s.group(rec(16), rec(16).and(), meta("m"), rec(600)).mark().group(rec(16), rec(0), rec(40), rec(5)).sync()
-		x := new(Index)
+		x := new(index.Index)
 		x.Add(0, s.records()[0].Off)
 		var d Reader
 		check := func(name string, b []byte, off int64) {
@@ -272,7 +272,7 @@ func TestLocateFindsWhereAPinMayEnd(t *testing.T) {
 		first, err := firstOf(s.w.File(), "x", s.w.Header(), s.w.Off())
 		require.NoError(t, err)
 		s.locates(t, first)
-		_, _, err = fileOf(s.w.File(), "x", s.w.Header(), first).Locate(s.w.Off(), s.w.Next())
+		_, _, err = fileOf(s.w.File(), "x", s.w.Header(), first).locateFromStart(s.w.Off(), s.w.next)
 		require.ErrorIs(t, err, ErrCorrupt)
 	})
 }
@@ -288,10 +288,10 @@ func TestLocateBeforeTheFirstRecordOfAnOpeningStep(t *testing.T) {
 		if m != "" {
 			force = []byte(m)
 		}
-		require.NoError(t, s.w.Open(o, force, 10, s.drafts(10, items), true))
+		require.NoError(t, s.w.Open(o, force, 0, 10, s.drafts(10, items), true))
 		first, err := firstOf(s.w.File(), "x", s.w.Header(), s.w.Off())
 		require.NoError(t, err)
-		require.Equal(t, m != "", first.HasMeta)
+		require.Equal(t, m != "", first.Meta != nil)
 		require.Equal(t, m, string(first.Meta))
 		s.frames, _ = scanned(s.bytes(), s.w.Header())
 		require.Equal(t, LSN(11), s.records()[1].LSN)
@@ -306,8 +306,8 @@ func TestLocateBeforeTheFirstRecordOfAnOpeningStep(t *testing.T) {
 }
 
 func (s *seg) locates(t *testing.T, first First) {
-	for lsn := first.Base - 1; lsn < s.w.Next(); lsn++ {
-		end, chain, err := fileOf(s.w.File(), "x", s.w.Header(), first).Locate(s.w.Off(), lsn)
+	for lsn := first.Base - 1; lsn < s.w.next; lsn++ {
+		end, chain, err := fileOf(s.w.File(), "x", s.w.Header(), first).locateFromStart(s.w.Off(), lsn)
 		require.NoError(t, err)
 		var sc Scanner
 		sc.Start(fileOf(s.w.File(), "x", s.w.Header()), end)
@@ -326,12 +326,12 @@ func TestLocateReportsWhatItMeets(t *testing.T) {
 	f := s.records()[4]
 	b := s.bytes()
 	b[f.End()-8] ^= 1
-	_, _, err = fileOf(bytes.NewReader(b), "x", s.w.Header(), first).Locate(s.w.Off(), f.LSN)
+	_, _, err = fileOf(bytes.NewReader(b), "x", s.w.Header(), first).locateFromStart(s.w.Off(), f.LSN)
 	var damage *CorruptError
 	require.ErrorAs(t, err, &damage)
 	require.Equal(t, f.Off, damage.Offset)
 	require.Equal(t, f.LSN, damage.LSN)
-	_, _, err = fileOf(failing{}, "x", s.w.Header(), first).Locate(s.w.Off(), f.LSN)
+	_, _, err = fileOf(failing{}, "x", s.w.Header(), first).locateFromStart(s.w.Off(), f.LSN)
 	require.Equal(t, errRead, err)
 }
 
@@ -343,9 +343,9 @@ func TestSealSaysWhatTheSegmentHolds(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, ok)
 		require.Equal(t, s.w.Index().AppendTo(nil), x.AppendTo(nil))
-		require.NotZero(t, seal.Chain)
-		require.Equal(t, Seal{Length: end, Chain: seal.Chain, Last: s.w.Next() - 1, Records: uint64(s.w.Next() - 10),
-			Next: 3, NextSalt: 78, Time: 10, index: indexSparse}, seal)
+		require.NotZero(t, seal.chain)
+		require.Equal(t, Seal{Length: end, chain: seal.chain, Last: s.w.next - 1, Records: uint64(s.w.next - 10),
+			Next: 3, NextSalt: 78, time: 10, index: indexSparse}, seal)
 		for _, other := range []int64{HeaderSize, end - unit, end + unit, s.w.Off()} {
 			_, _, ok, err = fileOf(s.w.File(), "x", s.w.Header(), First{Base: 10}).ReadSeal(other, s.w.Off())
 			require.NoError(t, err)
@@ -417,7 +417,7 @@ func TestSealBehindACutInAGroup(t *testing.T) {
 		end, chain := s.records()[0].End(), s.w.chain
 		b := s.bytes()[:end]
 		at := (end + unit - 1) / unit * unit
-		w := &Writer{file: create(t, memfs.NewMem(), header(unit)).w.File(), head: s.w.Header(), index: new(Index),
+		w := &Writer{file: create(t, memfs.NewMem(), header(unit)).w.File(), head: s.w.Header(), index: new(index.Index),
 			off: at, synced: at, chain: chain, base: 10, next: 11}
 		require.NoError(t, w.write(Group{Kind: KindSeal}, AppendDraft(drafts(), typeSeal, false,
 			Seal{Length: end, Last: 10, Records: 1}.encode()), nil))
@@ -437,7 +437,7 @@ func TestFirstIsTheOpeningStep(t *testing.T) {
 	s := every(t, 8)
 	first, err := firstOf(s.w.File(), "x", s.w.Header(), s.w.Off())
 	require.NoError(t, err)
-	require.Equal(t, First{Base: 10, End: s.frames[1].End(), Step: s.frames[1].End(), Chain: decodeGroup(s.bytes()[HeaderSize:]).Sum, Meta: []byte("in force"), HasMeta: true,
+	require.Equal(t, First{Base: 10, End: s.frames[1].End(), Step: s.frames[1].End(), Chain: decodeGroup(s.bytes()[HeaderSize:]).Sum, Meta: []byte("in force"),
 		Opening: Opening{Prev: Pin{ID: 1, Salt: 4, Length: 5000, Durable: 4200, Chain: 3, Last: 9}, Irregular: 1, Time: 9, Compat: 6}}, first)
 	for size := int64(0); size < first.End; size += 8 {
 		_, err := firstOf(s.w.File(), "x", s.w.Header(), size)
@@ -453,10 +453,10 @@ func TestFirstIsTheOpeningStep(t *testing.T) {
 func TestMetaThatIsEmptyIsNotAbsent(t *testing.T) {
 	for _, m := range [][]byte{nil, {}, []byte("m")} {
 		s := create(t, memfs.NewMem(), header(8))
-		require.NoError(t, s.w.Open(Opening{Irregular: 2}, m, 1, s.drafts(1, []item{rec(1)}), false))
+		require.NoError(t, s.w.Open(Opening{Irregular: 2}, m, 0, 1, s.drafts(1, []item{rec(1)}), false))
 		first, err := firstOf(s.w.File(), "x", s.w.Header(), s.w.Off())
 		require.NoError(t, err)
-		require.Equal(t, m != nil, first.HasMeta)
+		require.Equal(t, m != nil, first.Meta != nil)
 		require.Equal(t, m, first.Meta)
 	}
 }
@@ -522,12 +522,12 @@ func TestLocateByFindsWhatLocateFinds(t *testing.T) {
 		}
 		first, err := firstOf(s.w.File(), "x", s.w.Header(), s.w.Off())
 		require.NoError(t, err)
-		f, wrong := fileOf(s.w.File(), "x", s.w.Header(), first), new(Index)
+		f, wrong := fileOf(s.w.File(), "x", s.w.Header(), first), new(index.Index)
 		wrong.Add(7, s.records()[8].Off)
-		for lsn := first.Base - 1; lsn <= s.w.Next(); lsn++ {
-			wantEnd, wantChain, wantErr := f.Locate(s.w.Off(), lsn)
-			for _, x := range []*Index{s.w.Index(), wrong, nil} {
-				end, chain, err := f.LocateBy(x, s.w.Off(), lsn)
+		for lsn := first.Base - 1; lsn <= s.w.next; lsn++ {
+			wantEnd, wantChain, wantErr := f.locateFromStart(s.w.Off(), lsn)
+			for _, x := range []*index.Index{s.w.Index(), wrong, nil} {
+				end, chain, err := f.Locate(x, s.w.Off(), lsn)
 				require.Equal(t, []any{wantEnd, wantChain, wantErr}, []any{end, chain, err}, "LSN %d", lsn)
 			}
 		}

@@ -304,7 +304,7 @@ func (s *Scanner) scanFrame(bound int64) Step {
 		return StepEnd
 	}
 	f := &s.frame // in place, since a copy is slower
-	f.Off, f.Type, f.More, f.LSN = s.off, Type(b[frmType]), b[frmFlags]&FlagMore != 0, 0
+	f.Off, f.Type, f.More, f.LSN = s.off, Type(b[frmType]), b[frmFlags]&flagMore != 0, 0
 	f.Codec, f.Data, f.sum = codecOf(b), b[FrameHeaderSize:][:n:n], binary.LittleEndian.Uint64(b[frmSum:])
 	if f.Type == TypeRecord {
 		f.LSN = s.next
@@ -348,8 +348,8 @@ func (s *Scanner) finishGroup() bool {
 		s.invalid(s.frame.Off, "a batch runs beyond its group", 0, 0)
 	case s.records != s.group.Records:
 		s.invalid(s.begin, "wrong number of records in the group", 0, 0)
-	case s.body.Sum64() != s.group.Body:
-		s.invalid(s.begin, "checksum of the group's body", s.group.Body, s.body.Sum64())
+	case s.body.Sum64() != s.group.body:
+		s.invalid(s.begin, "checksum of the group's body", s.group.body, s.body.Sum64())
 	case gap > 0:
 		if b := s.window(s.off, gap); b != nil && !allZero(b) {
 			s.invalid(s.off, "bytes between two groups are not zero", 0, 0)

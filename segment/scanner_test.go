@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/index"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
@@ -29,7 +30,7 @@ func TestScanFindsWhatWasWritten(t *testing.T) {
 		require.Empty(t, wrong)
 		require.Equal(t, len(s.frames), n)
 		require.Equal(t, Stop{Kind: StopLimit, Off: s.w.Off()}, sc.Stop())
-		require.Equal(t, s.w.Next(), sc.NextLSN())
+		require.Equal(t, s.w.next, sc.NextLSN())
 		require.Equal(t, s.w.chain, sc.Chain())
 		require.Equal(t, s.w.Off(), s.pieces[len(s.pieces)-1].end)
 	})
@@ -155,7 +156,7 @@ func TestAWrongLengthAllocatesNoMoreThanTheFile(t *testing.T) {
 		b := s.bytes()
 		change(b)
 		r := bytes.NewReader(b)
-		x := new(Index)
+		x := new(index.Index)
 		x.Add(0, s.records()[0].Off)
 		n := allocated(func() {
 			var sc Scanner
@@ -164,7 +165,7 @@ func TestAWrongLengthAllocatesNoMoreThanTheFile(t *testing.T) {
 			}
 			_, _ = firstOf(r, "x", h, size)
 			_, _, _, _ = fileOf(r, "x", h, First{Base: 10}).ReadSeal(s.sealed(), size)
-			_, _, _ = fileOf(r, "x", h, First{Base: 10}).Locate(size, 1<<40)
+			_, _, _ = fileOf(r, "x", h, First{Base: 10}).locateFromStart(size, 1<<40)
 			_, _ = fileOf(r, "x", h, First{Base: 10}).BuildIndex(size)
 			var d Reader
 			_, _ = d.Read(fileOf(r, "x", h, First{Base: 10}), x, 12, size, nil)

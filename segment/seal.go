@@ -52,8 +52,8 @@ func (f *File) EncodeSeal(end, next Pin, now int64) (off int64, b []byte, err er
 
 // sealDrafts returns the group of the seal, with room for its header.
 func (w *Writer) sealDrafts(next Pin, now int64) []byte {
-	s := Seal{Length: w.off, Chain: w.chain, Last: w.next - 1, Records: uint64(w.next - w.base),
-		Next: next.ID, NextSalt: next.Salt, Time: now, index: indexSparse}
+	s := Seal{Length: w.off, chain: w.chain, Last: w.next - 1, Records: uint64(w.next - w.base),
+		Next: next.ID, NextSalt: next.Salt, time: now, index: indexSparse}
 	data, entries := s.encode(), w.index.AppendTo(nil)
 	buf := make([]byte, GroupHeaderSize, GroupHeaderSize+FrameSize(len(data))+FrameSize(len(entries)))
 	buf = AppendDraft(buf, typeSeal, false, data)

@@ -20,7 +20,7 @@ const (
 // Guess guesses where record lsn is, and reads only that. If it returns true, Frame returns the
 // record, and Next goes on after it. Otherwise the caller must start the scan again. Guess reads
 // nothing at or after limit.
-func (s *Scanner) Guess(f *File, x *Index, lsn LSN, limit int64) bool {
+func (s *Scanner) Guess(f *File, x *index.Index, lsn LSN, limit int64) bool {
 	ordinal := uint32(lsn - f.First.Base)
 	at, next, ok := x.Find(ordinal)
 	if !ok {
@@ -39,7 +39,7 @@ func (s *Scanner) Guess(f *File, x *Index, lsn LSN, limit int64) bool {
 // StartBy begins a scan at record lsn. It reads little at first. If x does not say where to look
 // before limit, StartBy returns false. If there is damage on the way to the record, Next returns
 // StepEnd.
-func (s *Scanner) StartBy(f *File, x *Index, lsn LSN, limit int64) bool {
+func (s *Scanner) StartBy(f *File, x *index.Index, lsn LSN, limit int64) bool {
 	base := f.First.Base
 	ordinal := uint32(lsn - base)
 	at, next, ok := x.Find(ordinal)
@@ -47,7 +47,7 @@ func (s *Scanner) StartBy(f *File, x *Index, lsn LSN, limit int64) bool {
 		return false
 	}
 	s.StartAt(f, limit, at.Off, base+LSN(at.Ordinal), reach(at, next, ordinal, limit))
-	s.SkipTo(lsn)
+	s.skipTo(lsn)
 	return true
 }
 

@@ -7,10 +7,10 @@ import (
 
 // This file has the parts of a scan that skip bytes.
 
-// SkipTo moves to record lsn and verifies nothing before it. It skips groups by their headers, and
+// skipTo moves to record lsn and verifies nothing before it. It skips groups by their headers, and
 // frames by their lengths. If a length is wrong, the record that it finds does not verify, since
-// the checksum covers the LSN. SkipTo returns false if the scan has ended.
-func (s *Scanner) SkipTo(lsn LSN) bool {
+// the checksum covers the LSN. skipTo returns false if the scan has ended.
+func (s *Scanner) skipTo(lsn LSN) bool {
 	s.inGroup, s.loose = false, true
 	for s.next < lsn && s.off+FrameHeaderSize <= s.limit {
 		b := s.window(s.off, FrameHeaderSize)
@@ -36,7 +36,7 @@ func (s *Scanner) SkipTo(lsn LSN) bool {
 	return true
 }
 
-// passHeader moves SkipTo past the header of a group, or past the whole group if it ends before
+// passHeader moves skipTo past the header of a group, or past the whole group if it ends before
 // record lsn. It returns false if the scan has ended.
 func (s *Scanner) passHeader(lsn LSN) bool {
 	if !s.atHeader() && !s.ended {
@@ -53,7 +53,7 @@ func (s *Scanner) passHeader(lsn LSN) bool {
 	return true
 }
 
-// Blame returns why a scan from off did not find record lsn: damage may have led SkipTo astray.
+// Blame returns why a scan from off did not find record lsn: damage may have led skipTo astray.
 // Blame scans again from off, where the record from begins, and verifies everything. It returns the
 // first damage, or err if there is none.
 func (s *Scanner) Blame(off int64, from, lsn LSN, err error) error {
@@ -88,7 +88,7 @@ func (s *Scanner) PassDead(first LSN) bool {
 	s.stop, s.ended = Stop{}, false
 	if s.group.End() <= first && s.begin+s.group.Length <= s.limit {
 		s.SkipGroup()
-	} else if !s.SkipTo(first) {
+	} else if !s.skipTo(first) {
 		s.end(stop)
 		return false
 	}

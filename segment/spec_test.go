@@ -51,7 +51,7 @@ func example(t *testing.T) []byte {
 	buf := addRecord(drafts(), "tide", false)
 	buf = addMeta(buf, "m", true)
 	buf = addRecord(buf, "", false)
-	require.NoError(t, w.Open(Opening{Irregular: 2}, nil, 7, buf, false))
+	require.NoError(t, w.Open(Opening{Irregular: 2}, nil, 0, 7, buf, false))
 	require.NoError(t, w.Sync())
 	require.NoError(t, w.Mark())
 	return contents(t, w.File())
@@ -116,7 +116,7 @@ func TestSpecExample(t *testing.T) {
 	first, err := firstOf(r, "example", h, int64(len(got)))
 	require.NoError(t, err)
 	require.Equal(t, LSN(7), first.Base)
-	require.False(t, first.HasMeta)
+	require.False(t, first.Meta != nil)
 
 	var s Scanner
 	s.Start(fileOf(r, "example", h), int64(len(got)))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/index"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
@@ -115,7 +116,7 @@ func TestGroupKindsFrom128OnAreSkipped(t *testing.T) {
 			require.NoError(t, sc.Stop().Err)
 
 			var d Reader
-			one := new(Index)
+			one := new(index.Index)
 			one.Add(0, s.records()[0].Off)
 			for _, f := range s.records() {
 				got, err := s.read(&d, s.bytes(), one, f.LSN)
@@ -139,7 +140,7 @@ func TestGroupKindsFrom128OnAreSkipped(t *testing.T) {
 // its header was made.
 func TestOpeningWithAFeatureIsOfANewerVersion(t *testing.T) {
 	s := create(t, memfs.NewMem(), header(8))
-	require.NoError(t, s.w.Open(Opening{Irregular: 2, incompat: 1}, nil, 1, drafts(), false))
+	require.NoError(t, s.w.Open(Opening{Irregular: 2, incompat: 1}, nil, 0, 1, drafts(), false))
 	_, err := firstOf(s.w.File(), "x", s.w.Header(), s.w.Off())
 	require.NoError(t, err, "encode leaves it out")
 
@@ -170,7 +171,7 @@ func TestHeaderThatHoldsItsSumMustFit(t *testing.T) {
 		"must be an opening group":                         func(g *Group, off int64) { g.Kind = KindOpening },
 		"no room for a frame (more frames than there are)": func(g *Group, off int64) { g.Frames = 1 << 31 },
 		"number of records in the group":                   func(g *Group, off int64) { g.Records = 3 },
-		"sum of the group's body":                          func(g *Group, off int64) { g.Body++ },
+		"sum of the group's body":                          func(g *Group, off int64) { g.body++ },
 	} {
 		s := begun(t, 512).mark()
 		off := s.w.Off()

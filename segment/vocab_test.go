@@ -117,13 +117,13 @@ func (s *seg) open(prev Pin, base LSN, m string, items ...item) *seg {
 		force = []byte(m)
 		all = append(all[:1:1], append([]item{meta(m)}, items...)...)
 	}
-	require.NoError(s, s.w.Open(o, force, base, s.drafts(base, items), false))
+	require.NoError(s, s.w.Open(o, force, 0, base, s.drafts(base, items), false))
 	return s.note(HeaderSize, base, all...)
 }
 
 func (s *seg) group(items ...item) *seg {
 	s.Helper()
-	off, lsn := s.w.Off(), s.w.Next()
+	off, lsn := s.w.Off(), s.w.next
 	require.NoError(s, s.w.Write(s.drafts(lsn, items)))
 	return s.note(off, lsn, items...)
 }
@@ -131,7 +131,7 @@ func (s *seg) group(items ...item) *seg {
 // kind writes a group as the Writer never does.
 func (s *seg) kind(g Group, items ...item) *seg {
 	s.Helper()
-	off, lsn := s.w.Off(), s.w.Next()
+	off, lsn := s.w.Off(), s.w.next
 	require.NoError(s, s.w.write(g, s.drafts(lsn, items), nil))
 	return s.note(off, lsn, items...)
 }
@@ -140,7 +140,7 @@ func (s *seg) mark() *seg {
 	s.Helper()
 	off := s.w.Off()
 	require.NoError(s, s.w.Mark())
-	return s.note(off, s.w.Next())
+	return s.note(off, s.w.next)
 }
 
 func (s *seg) sync() *seg {
@@ -153,7 +153,7 @@ func (s *seg) seal() *seg {
 	s.Helper()
 	off := s.w.Off()
 	require.NoError(s, s.w.Seal(Pin{ID: 3, Salt: 78}, 10))
-	return s.note(off, s.w.Next(), item{typ: typeSeal, size: sealSize}, item{typ: typeIndex, size: 8 * s.w.Index().Len()})
+	return s.note(off, s.w.next, item{typ: typeSeal, size: sealSize}, item{typ: typeIndex, size: 8 * s.w.Index().Len()})
 }
 
 // sealed returns the offset of the seal, the last group.

@@ -63,9 +63,6 @@ func (w *Writer) Index() *index.Index { return w.index }
 // Base returns the first LSN of the segment; 0 before Open.
 func (w *Writer) Base() LSN { return w.base }
 
-// Next returns the LSN that the next record gets.
-func (w *Writer) Next() LSN { return w.next }
-
 // Empty reports whether the segment has neither records nor metas of its own.
 func (w *Writer) Empty() bool { return !w.used }
 
@@ -81,20 +78,15 @@ func (w *Writer) End() Pin {
 }
 
 // Open writes the opening group: the opening o, the meta unless it is nil, and the frames in
-// drafts. They are as for [Writer.Write], and their first record gets the LSN base. If joined, the
-// first batch in drafts is part of the opening step. Open syncs nothing.
-func (w *Writer) Open(o Opening, meta []byte, base LSN, drafts []byte, joined bool) error {
-	return w.OpenEncoded(o, meta, 0, base, drafts, joined)
-}
-
-// OpenEncoded is [Writer.Open] for a meta that is stored with the codec c.
-func (w *Writer) OpenEncoded(o Opening, meta []byte, c Codec, base LSN, drafts []byte, joined bool) error {
+// drafts. The meta is stored with the codec c. The drafts are as for [Writer.Write], and their first record
+// gets the LSN base. If joined, the first batch in drafts is part of the opening step. Open syncs nothing.
+func (w *Writer) Open(o Opening, meta []byte, c Codec, base LSN, drafts []byte, joined bool) error {
 	head := o.drafts(meta, c, joined)
 	w.chain, w.base, w.next = o.Prev.Chain, base, base
 	step := int64(len(head))
 	for at, more := GroupHeaderSize, joined; more && Type(drafts[at+frmType]) != TypeRecord; {
 		size := frameSize(int64(binary.LittleEndian.Uint32(drafts[at:])))
-		more = drafts[at+frmFlags]&FlagMore != 0
+		more = drafts[at+frmFlags]&flagMore != 0
 		step, at = step+size, at+int(size)
 	}
 	if err := w.write(Group{Kind: KindOpening}, head, drafts[GroupHeaderSize:]); err != nil {
@@ -216,7 +208,7 @@ func (w *Writer) finishGroup(g *Group, head, tail []byte) (next LSN) {
 	w.marks = w.marks[:0]
 	next = w.finish(g, head[GroupHeaderSize:], w.off+GroupHeaderSize, w.next)
 	next = w.finish(g, tail, w.off+int64(len(head)), next)
-	g.Body = w.sums.Sum64()
+	g.body = w.sums.Sum64()
 	g.encode(head, w.head.Salt, w.off)
 	return next
 }
@@ -312,13 +304,13 @@ func (w *Writer) Cut() error {
 
 // Seal writes and syncs the seal, which names the next segment and has the index, and then frees
 // the space after it. The whole segment must be synced, and the opening group of the next segment
-// too. If the file has another name, Seal changes nothing and returns [ErrLinked].
+// too. If the file has another name, Seal changes nothing and fails.
 func (w *Writer) Seal(next Pin, now int64) error {
 	if w.synced != w.off {
 		panic("segment: seal before sync")
 	}
 	if w.IsLinked() {
-		return ErrLinked
+		return errLinked
 	}
 	buf := w.sealDrafts(next, now)
 	if err := w.write(Group{Kind: KindSeal}, buf, nil); err != nil {
@@ -331,10 +323,10 @@ func (w *Writer) Seal(next Pin, now int64) error {
 }
 
 // Trim frees the space after the last whole group. FRONT or the opening of a later segment must
-// allow that durably. If the file has another name, Trim changes nothing and returns [ErrLinked].
+// allow that durably. If the file has another name, Trim changes nothing and fails.
 func (w *Writer) Trim() error {
 	if w.IsLinked() {
-		return ErrLinked
+		return errLinked
 	}
 	return w.file.Truncate(w.off)
 }

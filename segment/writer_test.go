@@ -136,7 +136,7 @@ func TestFailedWriteChangesNothing(t *testing.T) {
 		do    func(s *seg) error
 	}{
 		{"open", 3, func(s *seg) error {
-			return s.w.Open(Opening{Prev: Pin{ID: 1, Length: 5000, Durable: 5000, Chain: 4, Last: 9}, Irregular: 1}, []byte("m"), 10,
+			return s.w.Open(Opening{Prev: Pin{ID: 1, Length: 5000, Durable: 5000, Chain: 4, Last: 9}, Irregular: 1}, []byte("m"), 0, 10,
 				s.drafts(10, []item{rec(5000), rec(6)}), false)
 		}},
 		{"group", 2, func(s *seg) error { return s.w.Write(s.drafts(12, []item{rec(7), rec(5000)})) }},
@@ -315,19 +315,19 @@ func TestBytesPerRecord(t *testing.T) {
 		for i := range items {
 			items[i] = rec(256)
 		}
-		require.NoError(t, s.w.Write(s.drafts(s.w.Next(), items)))
+		require.NoError(t, s.w.Write(s.drafts(s.w.next, items)))
 		require.Equal(t, int64(n*(256+16)+64), s.w.Off()-before)
 	}
 
 	s = create(t, memfs.NewMem(), header(8))
-	require.NoError(t, s.w.Open(Opening{Irregular: 2}, nil, 1, drafts(), false))
+	require.NoError(t, s.w.Open(Opening{Irregular: 2}, nil, 0, 1, drafts(), false))
 	const groups, records, size = 200, 64, 256
 	items := make([]item, records)
 	for i := range items {
 		items[i] = rec(size)
 	}
 	for range groups {
-		require.NoError(t, s.w.Write(s.drafts(s.w.Next(), items)))
+		require.NoError(t, s.w.Write(s.drafts(s.w.next, items)))
 	}
 	require.NoError(t, s.w.Sync())
 	require.NoError(t, s.w.Mark())
@@ -353,7 +353,7 @@ func TestRoomIsADraft(t *testing.T) {
 			}
 			b := AppendRoom(dst, TypeRecord, true, n)
 			copy(DraftData(b[6:]), data)
-			HashDraft(b[6:])
+			hashDraft(b[6:])
 			EndBatch(b[6:])
 			require.Equal(t, want, b)
 			require.Len(t, DraftData(b[6:]), n)

@@ -235,7 +235,7 @@ func settle(dir string, o Options, lock vfs.LockedDir, admission *admission) (pl
 		}
 		return admission.keepMark(p, givesUp)
 	}
-	plan, err = recovery.SettleIf(recovery.Config{FS: lock, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN,
+	plan, err = recovery.Settle(recovery.Config{FS: lock, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN,
 		KeepLSNs: !o.ReuseLSNs, CoveredLSN: o.CoveredLSN, PassDamage: o.PassDamage}, admit)
 	if errors.Is(err, ErrCorrupt) { // a journal may have the bytes that are missing
 		err = cmp.Or(admission.askJournals(nil), err)

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"iter"
 
+	"github.com/tidemark/tidemark/index"
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
@@ -322,7 +323,7 @@ func (r *Reader) enter() (segment.Step, error) {
 
 // jump starts the scan of r.at at the place that x has for the next record. If x has none, the scan
 // starts at the beginning.
-func (r *Reader) jump(x *segment.Index) {
+func (r *Reader) jump(x *index.Index) {
 	e, limit := r.at, r.at.End.Load()
 	r.hinted = r.scan.StartBy(&e.File, x, r.next, limit)
 	if !r.hinted {

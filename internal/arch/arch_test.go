@@ -111,7 +111,7 @@ var diagram = []row{
 	{"wal", "wal/internal/backup wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/inner " +
 		"wal/internal/intake wal/internal/redo wal/internal/supply wal/internal/tail wal/internal/viewer " +
 		"internal/format/codec internal/format/kind internal/format/restoremark recovery segment internal/owner " +
-		"internal/vfs internal/vfs/memfs internal/warnings internal/unfinished internal/frontfile"},
+		"internal/vfs internal/vfs/memfs internal/warnings internal/unfinished internal/frontfile index"},
 	{"wal/internal/inner", "internal/detach internal/format/holdmark wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/intake wal/internal/viewer " +
 		"internal/format/codec recovery segment internal/owner internal/vfs internal/frontfile"},
 	{"wal/internal/intake", "wal/internal/commit internal/format/codec segment"},
@@ -122,13 +122,13 @@ var diagram = []row{
 	{"wal/internal/tail", "wal/internal/supply wal/internal/chain internal/format/codec recovery segment internal/vfs internal/warnings internal/frontfile"},
 	{"wal/internal/supply", "segment internal/vfs"},
 	{"wal/internal/viewer", "internal/detach wal/internal/chain internal/format/codec recovery segment internal/vfs internal/frontfile"},
-	{"wal/internal/chain", "internal/format/holdmark wal/internal/chansync internal/format/codec recovery segment internal/vfs"},
+	{"wal/internal/chain", "internal/format/holdmark wal/internal/chansync internal/format/codec recovery segment internal/vfs index"},
 	{"wal/internal/chansync", ""},
 	{"internal/testkit/codectest", "internal/format/codec segment"}, // for tests
 	{"internal/format/restoremark", "segment internal/vfs internal/frontfile"},
 	{"internal/format/kind", "internal/human internal/format/codec internal/format/machinefmt internal/owner internal/format/queuefmt internal/format/raftfile internal/format/streamop recovery segment internal/vfs"},
 	{"internal/format/codec", "recovery segment internal/human internal/frontfile"},
-	{"recovery", "segment internal/vfs internal/unfinished internal/frontfile internal/lineage"},
+	{"recovery", "segment internal/vfs internal/unfinished internal/frontfile internal/lineage index"},
 	{"internal/lineage", "internal/frontfile segment"},
 	{"internal/frontfile", "segment internal/vfs"},
 	{"internal/format/holdsfmt", "segment"},

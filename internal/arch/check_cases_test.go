@@ -22,7 +22,7 @@ func goFile(name, body string) *fstest.MapFile {
 func TestCheckReports(t *testing.T) {
 	for name, c := range map[string]struct{ file, body, want string }{
 		"an upward arrow":            {"recovery/plan.go", `import "tidemark/wal"`, "3: recovery may not import wal"},
-		"an arrow past a layer":      {"wal/log.go", `import "tidemark/index"`, "3: wal may not import index"},
+		"an arrow past a layer":      {"wal/queue/q.go", `import "tidemark/index"`, "3: wal/queue may not import index"},
 		"an arrow from the bottom":   {"index/index.go", `import "tidemark/internal/vfs"`, "3: index may not import internal/vfs"},
 		"an example below the log":   {"examples/kv/kv.go", `import "tidemark/segment"`, "3: examples/kv may not import segment"},
 		"a decoder not independent":  {"internal/testkit/refdecoder/d.go", `import "tidemark/segment"`, "3: internal/testkit/refdecoder may not import segment"},

@@ -15,8 +15,7 @@ const judges = "segment recovery fuzz/..."
 
 // evidence lists, by package, the names that only such a verdict needs.
 var evidence = map[string][]string{
-	"segment":  {"StopLimit", "StopInvalid", "StopVersion", "StopRead"},
-	"recovery": {"Decide", "Facts"},
+	"segment": {"StopLimit", "StopInvalid", "StopVersion", "StopRead"},
 }
 
 // evidenceMethods are the methods of segment.Scanner that look beyond the end of a scan.

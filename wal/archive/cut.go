@@ -176,7 +176,7 @@ func (b *buffer) cut(part *inner.Part, p *piece, size int64) error {
 		sc.StartAt(&file, part.End.Length, p.Off, p.End.Last+1, 0)
 		sc.Follow(p.End.Chain, segment.HeaderSize)
 	}
-	if p.Off == 0 && !file.First.HasMeta { // a restore may have gone back to the engine before a machine
+	if p.Off == 0 && file.First.Meta == nil { // a restore may have gone back to the engine before a machine
 		p.Machine = 0
 	}
 	seen := *p // with the group that has not verified yet

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"sync"
 
@@ -35,11 +36,11 @@ func (k *Checker) Images() int {
 	return len(k.images)
 }
 
-// Row returns how many distinct images reached that row of recovery's decision table.
-func (k *Checker) Row(label string) int {
+// Rows returns how often the recovery has used each row of its decision table, by label.
+func (k *Checker) Rows() map[string]int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.rows[label]
+	return maps.Clone(k.rows)
 }
 
 // Check opens the log on one image of a crashed disk. It returns an error if the recovered log is not

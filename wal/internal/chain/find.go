@@ -118,7 +118,7 @@ func (l List) EndAfter(last, first LSN) (segment.Pin, error) {
 		return segment.Pin{}, err
 	}
 	s := l[at]
-	end, sum, err := s.LocateBy(s.index.Load(), s.End.Load(), last)
+	end, sum, err := s.Locate(s.index.Load(), s.End.Load(), last)
 	if errors.Is(err, segment.ErrUnreadable) {
 		end, sum, err = s.locateAround(last, err)
 	}

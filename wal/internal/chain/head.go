@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tidemark/tidemark/index"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -152,7 +153,7 @@ func (s *Segment) Lacks(lsn LSN) error {
 
 // Index returns the index of a loaded segment. It reads the one in the seal, or builds one from the
 // records.
-func (s *Segment) Index() (*segment.Index, error) {
+func (s *Segment) Index() (*index.Index, error) {
 	if x := s.index.Load(); x != nil {
 		return x, nil
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tidemark/tidemark/index"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -58,11 +59,11 @@ type Segment struct {
 	indexed   *list.Element // its place in Indexes.list; nil: none
 	indexSize int64         // its bytes in Indexes.bytes
 
-	loaded      atomic.Bool                   // Header and First are set, and will not change
-	headDamaged atomic.Bool                   // at the last LoadHead
-	headHidden  atomic.Bool                   // by a bad sector, at the last LoadHead
-	index       atomic.Pointer[segment.Index] // nil: to be read, or built
-	sealedAt    atomic.Pointer[LSN]           // the last LSN, if End is from the seal
+	loaded      atomic.Bool                 // Header and First are set, and will not change
+	headDamaged atomic.Bool                 // at the last LoadHead
+	headHidden  atomic.Bool                 // by a bad sector, at the last LoadHead
+	index       atomic.Pointer[index.Index] // nil: to be read, or built
+	sealedAt    atomic.Pointer[LSN]         // the last LSN, if End is from the seal
 }
 
 // fileOpen is far above any number of users.

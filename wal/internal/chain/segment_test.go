@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/index"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
@@ -20,7 +21,7 @@ func written(t *testing.T, fsys vfs.FS) *segment.Writer {
 	w, err := segment.Create(fsys, "log", segment.Header{ID: 1, Salt: 7, Unit: 8}, 64<<10, nil)
 	require.NoError(t, err)
 	drafts := segment.AppendDraft(make([]byte, segment.GroupHeaderSize), segment.TypeRecord, false, []byte("one"))
-	require.NoError(t, w.Open(segment.Opening{Irregular: 1}, nil, 1, drafts, false))
+	require.NoError(t, w.Open(segment.Opening{Irregular: 1}, nil, 0, 1, drafts, false))
 	return w
 }
 
@@ -88,7 +89,7 @@ func TestIndexReadWhileASegmentGoesIsNotKept(t *testing.T) {
 	require.NoError(t, s.Drop())
 	_, err = s.Index()
 	require.ErrorIs(t, err, ErrGone)
-	x := new(segment.Index)
+	x := new(index.Index)
 	x.Add(1, w.Off())
 	s.index.Store(x)
 	c.Indexes.add(s)

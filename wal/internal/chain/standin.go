@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tidemark/tidemark/index"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -186,7 +187,7 @@ func (s *Segment) before(limit LSN) *standIn {
 		return nil
 	}
 	var scan segment.Scanner
-	x := new(segment.Index)
+	x := new(index.Index)
 	end := max(s.First.End, segment.HeaderSize)
 	next := s.Base()
 	for scan.Start(&s.File, info.Size); scan.NextLSN() <= limit; {
@@ -206,7 +207,7 @@ func (s *Segment) before(limit LSN) *standIn {
 }
 
 // substitute returns a loaded Segment that reads the file of s up to end. No list has it.
-func (s *Segment) substitute(f segment.File, x *segment.Index, end int64) *Segment {
+func (s *Segment) substitute(f segment.File, x *index.Index, end int64) *Segment {
 	in := &Segment{File: f, ID: s.ID, chain: s.chain, isStandIn: true}
 	in.ReaderAt = s
 	in.index.Store(x)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark/tidemark/index"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -14,9 +15,9 @@ import (
 // Survey is the result of a scan of a whole segment, after a read has failed there. The chain keeps it, so
 // that a reader does not scan again for each damaged record.
 type Survey struct {
-	Index *segment.Index // leads to each record that has verified
-	gaps  []gap          // in order
-	until time.Time      // if it has met a bad sector: when it is stale
+	Index *index.Index // leads to each record that has verified
+	gaps  []gap        // in order
+	until time.Time    // if it has met a bad sector: when it is stale
 }
 
 // gap is the records in [first, next), which do not verify.

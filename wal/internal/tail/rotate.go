@@ -49,7 +49,7 @@ func (t *Tail) openSegment(o *Op, handed uint64, drafts []byte) error {
 	meta := t.renewedMeta()
 	stored := cmp.Or(meta, &codec.Meta{})
 	joined := o.truncates() && (o.Records > 0 || o.Meta != nil)
-	if err := w.OpenEncoded(opening, stored.Stored, stored.Codec, base, drafts, joined); err != nil {
+	if err := w.Open(opening, stored.Stored, stored.Codec, base, drafts, joined); err != nil {
 		return t.abandon(w, err)
 	}
 	t.written.meta = meta

@@ -52,7 +52,7 @@ func (b built) begin(id uint64, prev segment.Pin) *segment.Writer {
 		o.Irregular = 1
 	}
 	w := b.ready(id)
-	require.NoError(b, w.Open(o, nil, prev.Last+1, oneRecord(), false))
+	require.NoError(b, w.Open(o, nil, 0, prev.Last+1, oneRecord(), false))
 	require.NoError(b, w.Sync())
 	return w
 }
