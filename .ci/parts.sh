@@ -43,7 +43,7 @@ part queues '2,000 histories of queues, with codecs, copies and troubles' 'combi
 part kernel 'real file systems: power cuts, the simulated disk beside them, odd situations, and a soak' on_real_systems 'fuzz/kill fuzz/internal fuzz/world' "$log"
 part nobody "the README's test command with Go 1.27, as the user nobody, on a tmpfs, with a space in its path" as_nobody "$root adapter/compress adapter/s3"
 part wine 'the log and walctl for Windows' 'bash .ci/wine ./wal/... ./segment ./index ./recovery ./internal/... ./cmd/... -timeout 30m' "$log cmd .ci/wine"
-part processors 'the format and recovery on arm64, 386 and s390x, which continue the logs of each other' on_other_processors 'index segment recovery internal/testkit/refdecoder fuzz :!fuzz/mutants' "$log cmd"
+part processors 'the format and recovery on arm64, 386 and s390x, which continue the logs of each other' on_other_processors 'index segment recovery internal/frontfile internal/testkit/refdecoder fuzz :!fuzz/mutants' "$log cmd"
 part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter .ci/seaweedfs bench/engines/etcdraft' "$log service"
 part collector "the OpenTelemetry collector's own tests on adapter/otel, and a real collector with 20 kills and with unreadable items" with_collector 'adapter/otel bench/engines/otel bench/engines/internal/baddisk bench/engines/go.mod' "$log adapter/compress"
 part service 'the server at scale ci, with Chromium, real write errors and the obedient operator' service_at_ci 'service docs/cluster' "$below_service cmd"
@@ -100,7 +100,7 @@ for target in OpenDir:13m Rescue:13m RecoverStructured:13m OpScript:13m StreamOp
 	long_part "fuzz-${target%:*}" "that target of ./fuzz, for ${target#*:}" "fuzz/run-targets.sh ${target#*:} Fuzz${target%:*}" "$root"
 done
 long_part codecs 'the crash tests with five codecs' with_codecs 'fuzz :!fuzz/mutants adapter/compress' "$log"
-long_part ppc64 'the format and recovery on a second big-endian processor' 'on_other_processors ppc64' 'index segment recovery internal/testkit/refdecoder fuzz :!fuzz/mutants' "$log cmd"
+long_part ppc64 'the format and recovery on a second big-endian processor' 'on_other_processors ppc64' 'index segment recovery internal/frontfile internal/testkit/refdecoder fuzz :!fuzz/mutants' "$log cmd"
 long_part repeats 'each quick concurrent test of the core, 1,000 times with 1, 2 and 8 processors' 'env TMPDIR=/dev/shm bash .ci/repeat' "$root .ci/repeat"
 long_part all-old-age '2,000 short runs of each kind of log, on XFS and btrfs' 'old_age xfs btrfs' 'bench/engines/oldage bench/engines/go.mod' "$log adapter"
 long_part backlog 'the start of wal/queue and of adapter/otel after a kill, with 1 GiB and 10 GiB' large_backlogs 'bench/engines/otel bench/engines/go.mod' "$log adapter/otel"

@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-readonly packages='index segment recovery internal/testkit/refdecoder'
+readonly packages='index segment recovery internal/frontfile internal/testkit/refdecoder'
 declare -rA emulators=(
 	[amd64]=''
 	[386]='' # 32 bits
