@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -19,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/service/client"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/internal/group"
 	"github.com/tidemark/tidemark/service/internal/server"
@@ -40,6 +42,7 @@ type rig struct {
 // node is a running server, with a client that talks only to it.
 type node struct {
 	*client.Client
+	engine         *engine.Engine
 	address, kafka string
 	stop           func()
 }
@@ -71,7 +74,7 @@ func (r *rig) start(name string) *node {
 
 	c, err := client.New(s.Addr, &client.Options{Pinned: true})
 	require.NoError(r, err)
-	n := &node{Client: c, address: s.Addr, kafka: s.KafkaAddr}
+	n := &node{Client: c, engine: s.Engine, address: s.Addr, kafka: s.KafkaAddr}
 	n.stop = sync.OnceFunc(func() {
 		r.peers.Delete(peer)
 		n.Close()
@@ -91,6 +94,24 @@ func (r *rig) restart(names ...string) {
 	r.nodes = nil
 	for _, name := range names {
 		r.start(name)
+	}
+	r.requireUpgraded()
+}
+
+// requireUpgraded wants the newest format in each directory. In a cluster it waits until the roster has the
+// new levels of the members that run. The stored rosters have those of the samples' releases.
+func (r *rig) requireUpgraded() {
+	r.Helper()
+	for _, n := range r.nodes {
+		if r.cluster == nil {
+			require.Equal(r, 5, n.engine.Identity().Format)
+			continue
+		}
+		require.Equal(r, 6, n.engine.Identity().Format)
+		r.settle(func(t require.TestingT) {
+			isSelf := func(p *pb.Peer) bool { return p.Id == n.engine.Self().Id && p.Level == 2 }
+			require.True(t, slices.ContainsFunc(n.engine.Members(), isSelf), "%v", n.engine.Members())
+		})
 	}
 }
 

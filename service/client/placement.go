@@ -28,7 +28,7 @@ func (c *Client) ListMoves(ctx context.Context) (*MoveList, error) {
 }
 
 // CancelMoves sends the moving partitions back, ends each drain, and returns the moves that are left.
-// Repairs go on, and so do moves away from a removed member. MoveList.Cancelled is nil if an older server has answered.
+// Repairs go on, and so do moves away from a removed member.
 func (c *Client) CancelMoves(ctx context.Context) (*MoveList, error) {
 	return change(ctx, c, anyMember, (*server).CancelMoves, &pb.CancelMovesRequest{})
 }

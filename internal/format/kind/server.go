@@ -17,7 +17,11 @@ var (
 
 // IsServer reports whether root is the data directory of a server.
 func IsServer(fsys vfs.FS, root string) bool {
-	path := filepath.Join(root, "server.json")
+	// The file has the second name while a full disk holds up the migration of the directory.
+	return isServerIdentity(fsys, filepath.Join(root, "server.json")) || isServerIdentity(fsys, filepath.Join(root, "server-migrating.json"))
+}
+
+func isServerIdentity(fsys vfs.FS, path string) bool {
 	if !vfs.IsRegular(fsys, path) {
 		return false
 	}

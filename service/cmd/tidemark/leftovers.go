@@ -116,8 +116,6 @@ func (c *deleteGroupCommand) find(ctx context.Context, server *client.Client) (f
 	for _, g := range groups {
 		switch {
 		case len(g.Members) > 0 && !c.Force, c.Name != "" && g.Group != c.Name, !strings.HasPrefix(g.Group, c.Prefix):
-		case c.Idle > 0 && g.UsedMs == 0:
-			return nil, errors.New("--idle: the server does not know when its groups were used; upgrade it")
 		case c.Idle == 0 || time.Since(time.UnixMilli(g.UsedMs)) >= time.Duration(c.Idle):
 			found = append(found, g)
 		}

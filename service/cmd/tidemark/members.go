@@ -186,9 +186,6 @@ func (c *memberChange) await(t *tool, server *client.Client, status *client.Stat
 	return wait{missing, moves, c.Name, c.Timeout, changeGoesOn}.run(t, server, status)
 }
 
-// metaVoters returns the number of voters that the meta log has at most. An older server does not tell it.
-func metaVoters(status *client.Status) int { return cmp.Or(int(status.MetaVoters), 5) }
-
 // tolerance says how many voters may fail.
 func tolerance(status *client.Status) string {
 	var voters uint64
@@ -200,20 +197,20 @@ func tolerance(status *client.Status) string {
 	if voters < 3 {
 		return fmt.Sprintf("The cluster has %s, and stops if one fails.", count(voters, "voter"))
 	}
-	text := fmt.Sprintf("The cluster has %d voters, and %d of them may fail", voters, (min(voters, uint64(metaVoters(status)))-1)/2)
+	text := fmt.Sprintf("The cluster has %d voters, and %d of them may fail", voters, (min(voters, uint64(status.MetaVoters))-1)/2)
 	if hasPlacedLogs(status) {
 		return text + " as long as each partition keeps a majority of its replicas."
 	}
 	return text + "."
 }
 
-// hasPlacedLogs reports whether some member lacks a partition. An older server counts no replicas.
+// hasPlacedLogs reports whether some member lacks a partition.
 func hasPlacedLogs(status *client.Status) bool {
-	partitions, most := status.Leaderless, uint32(0)
+	partitions := status.Leaderless
 	for _, m := range status.Members {
-		partitions, most = partitions+m.Leads, max(most, m.Replicas)
+		partitions += m.Leads
 	}
-	return most > 0 && slices.ContainsFunc(status.Members, func(m *client.Member) bool { return !m.Leaving && m.Replicas < partitions })
+	return slices.ContainsFunc(status.Members, func(m *client.Member) bool { return !m.Leaving && m.Replicas < partitions })
 }
 
 type memberAddCommand struct {
@@ -331,8 +328,6 @@ func (c *memberRemoveCommand) dryRun(t *tool) error {
 		plan, err := server.Rebalance(t.ctx, &client.RebalanceRequest{DryRun: true, Remove: c.Name})
 		if err != nil {
 			return err
-		} else if !plan.ChecksRoom {
-			return tooOldFor("members remove --dry-run")
 		}
 		return t.put(plan, "Nothing has changed. This is the plan:\n\n%s%s", moveTable(plan), afterwards(plan))
 	})

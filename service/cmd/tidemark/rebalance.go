@@ -78,28 +78,15 @@ func cancelMoves(t *tool, server *client.Client) error {
 }
 
 func sumOfCancelled(c *client.Cancelled) string {
-	if c == nil { // an older server does not count
-		return "the moves and drains"
-	}
-	return count(uint64(c.Moves), "move") + " and " + count(uint64(c.Drains), "drain")
+	return count(uint64(c.GetMoves()), "move") + " and " + count(uint64(c.GetDrains()), "drain")
 }
 
 func (c *rebalanceCommand) setRate(t *tool, server *client.Client) error {
-	list, err := server.ListMoves(t.ctx)
-	if err != nil {
-		return err
-	} else if !list.ChecksRoom { // it would rebalance
-		return tooOldFor("--rate-only")
-	}
-	list, err = server.Rebalance(t.ctx, &client.RebalanceRequest{BytesPerSecond: uint64(c.Rate), RateOnly: true})
+	list, err := server.Rebalance(t.ctx, &client.RebalanceRequest{BytesPerSecond: uint64(c.Rate), RateOnly: true})
 	if err != nil {
 		return err
 	}
 	return t.put(list, "Each member takes up to %s a second.", size(list.BytesPerSecond))
-}
-
-func tooOldFor(feature string) error {
-	return reason.New(reason.Unsupported, "the server is too old for %s: upgrade it. Nothing has changed", feature)
 }
 
 // afterwards returns a line for each notice of a plan.

@@ -89,14 +89,6 @@ func TestAPlanOutlastsItsCommandUntilItIsCancelled(t *testing.T) {
 	require.Regexp(t, " "+holder+"\n$", d.run("logs", "--prefix=orders").ok(t))
 }
 
-func TestACancelOnAnOlderServerPrintsNoNumbers(t *testing.T) {
-	older := &client.MoveList{ChecksRoom: true}
-	require.Equal(t, "the moves and drains", sumOfCancelled(older.Cancelled))
-	var out strings.Builder
-	require.NoError(t, putJSON(&out, older))
-	require.NotContains(t, out.String(), "cancelled")
-}
-
 // The test takes the steps of the advice, in their order.
 func TestALogWithALostOnlyCopyIsMadeAnewAsTheStatusSays(t *testing.T) {
 	t.Parallel()

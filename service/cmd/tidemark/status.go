@@ -146,7 +146,7 @@ func clusterProblems(status *client.Status) (problems []string) {
 	switch {
 	case 2*up <= voters && status.LeaderId != "" && stillVotes >= 0:
 		problems = append(problems, "the majority needs "+status.Members[stillVotes].Id+": keep it running, and start the voters that are down")
-	case 2*up <= voters && status.LeaderId != "" && voters > metaVoters(status):
+	case 2*up <= voters && status.LeaderId != "" && voters > int(status.MetaVoters):
 		problems = append(problems, fmt.Sprintf("%d of %d voters up, and the logs on all members need %d", up, voters, voters/2+1), "start the voters that are down")
 	case 2*up <= voters:
 		problems = append(problems, fmt.Sprintf("no majority: %d of %s up, and appends need %d", up, count(uint64(voters), "voter"), voters/2+1),
@@ -156,7 +156,7 @@ func clusterProblems(status *client.Status) (problems []string) {
 		problems = append(problems, "start the promoted member, or choose another with \"tidemark promote NAME\"")
 	case status.LeaderId == "":
 		problems = append(problems, "no coordinator, so logs, groups and members cannot change")
-		if electors := metaVoters(status); voters-up > electors/2 && voters > electors {
+		if electors := int(status.MetaVoters); voters-up > electors/2 && voters > electors {
 			problems = append(problems, fmt.Sprintf("only %d voters elect it: start those that are down", electors), adviceOnLostVoters(status))
 		}
 	}

@@ -42,8 +42,8 @@
 // Then come the number of entries, and for each its term, index and type, and its data with the
 // size in front.
 //
-// An acceptor answers the first hello with the byte 1. The dialer may then send three more kinds,
-// which older acceptors do not know. A mark (kind 5) is empty, and also gets the byte 1. A piece
+// An acceptor answers the first hello with the byte 1. The dialer may then send three more kinds.
+// A mark (kind 5) is empty, and also gets the byte 1. A piece
 // (kind 6) has a number as an unsigned varint, and then some bytes of a message. A last piece (kind 7)
 // completes the message with that number.
 package cluster

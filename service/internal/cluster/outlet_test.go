@@ -124,21 +124,6 @@ func TestWaitingMessageDoesNotOutliveAForcedPromotion(t *testing.T) {
 	require.ErrorIs(t, err, errOutdated)
 }
 
-func TestOlderAcceptorGetsNeitherMarksNorPieces(t *testing.T) {
-	var wire bytes.Buffer
-	o := outlet{frames: packetWriter{to: &wire, lane: bulk}}
-	_, err := o.send([]engine.Packet{packetOf(helloFrom("a"), entryAfter(1, 0, 1<<20), entryAfter(1, 1, 1<<20))})
-	require.NoError(t, err)
-	o.window.hear(pulseByte, time.Now())
-	for more := true; more; {
-		more, err = o.send(nil)
-		require.NoError(t, err)
-	}
-	_, messages, err := decodePackets(wire.Bytes())
-	require.NoError(t, err)
-	require.Len(t, messages, 2)
-}
-
 func TestEmptyAndEndlessPiecesAreRefused(t *testing.T) {
 	_, err := new(unfinished).add(kindPiece, []byte{1})
 	require.ErrorIs(t, err, errMalformed)

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"math"
 	"sync"
 	"time"
 )
@@ -25,7 +24,7 @@ const (
 // follows the bytes that the link carries in one round trip plus queueTime. So it also fills a fast or long link.
 type window struct {
 	mu       sync.Mutex
-	acceptor acceptor
+	heard    bool // the acceptor has answered the first hello
 	size     int
 	flying   int    // bytes without a receipt
 	unmarked int    // those after the last mark
@@ -35,15 +34,6 @@ type window struct {
 	timely    time.Time     // of the last receipt that was not late, or the last measurement
 	measuring bool          // nothing is sent until a lone mark has its receipt
 }
-
-// acceptor is what the first byte from the other side says about it.
-type acceptor int
-
-const (
-	unheard acceptor = iota
-	older            // it knows neither marks nor pieces
-	current
-)
 
 type mark struct {
 	at     time.Time
@@ -57,10 +47,8 @@ func (w *window) room() (bytes, largest int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
-	case w.acceptor == unheard:
+	case !w.heard:
 		return firstWindow - w.flying, 0
-	case w.acceptor == older:
-		return writeSize, math.MaxInt
 	case w.measuring:
 		return 0, 0
 	}
@@ -76,13 +64,10 @@ func (w *window) step() int {
 func (w *window) send(bytes int, now time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.acceptor == older {
-		return false
-	}
 	w.flying += bytes
 	w.unmarked += bytes
 	due := w.unmarked >= min(w.step(), maxUnmarked) || len(w.marks) == 0 && (w.measuring || w.timely.IsZero())
-	if w.acceptor == unheard || !due {
+	if !w.heard || !due {
 		return false
 	}
 	w.marks = append(w.marks, mark{now, w.unmarked, w.flying})
@@ -95,10 +80,10 @@ func (w *window) hear(b byte, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
-	case w.acceptor == unheard && b == receiptByte:
-		w.acceptor, w.size, w.roundTrip = current, firstWindow, time.Hour
-	case w.acceptor == unheard:
-		w.acceptor = older
+	case !w.heard && b == receiptByte:
+		w.heard = true
+		w.size = firstWindow
+		w.roundTrip = time.Hour
 	case b == receiptByte && len(w.marks) > 0:
 		w.adjust(w.marks[0], now)
 		w.flying -= w.marks[0].bytes

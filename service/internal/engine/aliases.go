@@ -27,10 +27,8 @@ import (
 const (
 	DefaultPartitionLimit = logs.DefaultPartitionLimit // see Options.PartitionLimit
 	MaxPartitionLimit     = logs.MaxPartitionLimit     // the highest value of Options.PartitionLimit
-	MaxPartitions         = logs.OldPartitionLimit     // the limit of a cluster while a member has a version without Options.PartitionLimit
 
 	MemberLimit       = rosters.MaxMembers          // voters and learners of a cluster together
-	MaxMembers        = rosters.OldMaxMembers       // the same while a member has a version without [Placement]
 	MaxReplicas       = logs.MaxReplicas            // the highest replication factor
 	MaxGroupName      = consumers.MaxName           // bytes in the name of a consumer group
 	MaxOffsetMetadata = consumers.MaxOffsetMetadata // bytes in the metadata of a committed offset

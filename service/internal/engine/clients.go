@@ -14,9 +14,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/consumers"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/producers"
-	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/dedup"
-	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/internal/entry"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -36,19 +34,6 @@ func GroupBarrier(ctx context.Context, e *Engine) error {
 	}
 	_, err := e.member.Confirm(ctx)
 	return err
-}
-
-// UseModernGroups prepares the engine for groups with Kafka's consumer protocol (KIP-848). From then on, older
-// versions refuse its directory, and its cluster takes no older member. If it has one, the reason is Unsupported.
-func UseModernGroups(e *Engine) error { return e.useLevel(rosters.ModernGroups) }
-
-func (e *Engine) useLevel(level rosters.Level) error {
-	if e.member != nil {
-		if err := e.member.UseLevel(level); err != nil {
-			return err
-		}
-	}
-	return storage.Translate(storage.MetaName, e.dir.RaiseLevel(uint32(level), level.String()))
 }
 
 // CommitOffsets stores all of the offsets or none, and returns once that is durable. Concurrent
@@ -203,10 +188,7 @@ func (e *Engine) makeRoomForName(name string) error {
 	}
 	var freed []ProducerName
 	_, err = e.mode.Decide(catalog.FreeNames(names, &freed))
-	if reason.Of(err) == reason.Unsupported {
-		return reason.New(reason.TooLarge, "the server has %d named producers, which is its limit; %s",
-			producers.MaxNames, reason.InfoOf(err).Message)
-	} else if err == nil && len(freed) > 0 {
+	if err == nil && len(freed) > 0 {
 		e.options.Logger.Warn("at the limit of producer names: the least recently used ones are freed, and their producers are fenced",
 			"names", len(freed), "last_used", freed[len(freed)-1].Used)
 	}
@@ -225,8 +207,6 @@ func (e *Engine) ProducerNames(ctx context.Context, match func(ProducerName) boo
 
 // FreeProducerNames forgets the names that match, and returns them once that is durable. Their
 // producers get Fenced from then on. InitProducer gives such a name a new id.
-//
-// In a cluster, the reason of the error is Unsupported unless all members can free names.
 func (e *Engine) FreeProducerNames(ctx context.Context, match func(ProducerName) bool) (freed []ProducerName, err error) {
 	names, err := e.ProducerNames(ctx, match)
 	if err == nil {

@@ -34,7 +34,7 @@ type fleet struct {
 	running  map[string]*Engine
 	isolated map[string]bool
 	cut      map[[2]string]bool                        // no packet passes from the first to the second
-	old      map[string]bool                           // it has no bonds, like an older release
+	unbonded map[string]bool                           // it has no bonds
 	outdated map[string]bool                           // it announces the level 0, like an older release
 	tamper   func(to string, m Message) (deliver bool) // may be nil, and may change m
 }
@@ -72,7 +72,7 @@ func withTunedFleet(t *testing.T, n int, limits tuning, config *pb.LogConfig, te
 func newFleet(t *testing.T) *fleet {
 	return &fleet{
 		t: t, running: map[string]*Engine{}, isolated: map[string]bool{}, cut: map[[2]string]bool{},
-		old: map[string]bool{}, outdated: map[string]bool{},
+		unbonded: map[string]bool{}, outdated: map[string]bool{},
 	}
 }
 
@@ -80,9 +80,6 @@ func newFleet(t *testing.T) *fleet {
 func (f *fleet) grow(n int, config *pb.LogConfig) *fleet {
 	f.t.Helper()
 	f.found(n)
-	if config.GetPartitions() >= filelessFrom {
-		f.settle() // a member that has not heard all others would make files
-	}
 	_, err := f.nodes[0].CreateLog("a", config)
 	require.NoError(f.t, err)
 	f.settle()
@@ -173,7 +170,7 @@ func (n *node) cutOff(to ...*node) {
 // endBonds makes each group rely on its own heartbeats. A test can then depose one leader by dropping them.
 func (f *fleet) endBonds() {
 	for _, n := range f.nodes {
-		f.update(func(f *fleet) { f.old[n.name] = true })
+		f.update(func(f *fleet) { f.unbonded[n.name] = true })
 	}
 	time.Sleep(4 * TickEvery) // for pings
 }
@@ -202,7 +199,7 @@ type link struct {
 
 func (l link) Send(to *pb.Peer, p Packet) {
 	l.fleet.update(func(f *fleet) {
-		if f.old[l.from] || f.old[to.Name] {
+		if f.unbonded[l.from] || f.unbonded[to.Name] {
 			p.Hello = proto.CloneOf(p.Hello)
 			p.Hello.Bond = 0
 		}

@@ -89,7 +89,7 @@ func (r rollback) run(f *fleet) (a, b, c *node) {
 		f.await("a to step down", func() bool { return !a.a().Leader().Here })
 		f.campaigner(a)
 		require.Same(f.t, a, f.leader())
-		f.update(func(f *fleet) { clear(f.old) })
+		f.update(func(f *fleet) { clear(f.unbonded) })
 	}
 	if r.meta {
 		require.NoError(f.t, a.CommitOffsets("forgotten", []*pb.GroupOffset{{Log: "a", Offset: 1}}))

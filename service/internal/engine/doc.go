@@ -7,7 +7,8 @@
 //
 // # Files
 //
-//	server.json                       the version of this layout, the server's id and name, its cluster, and the level of its commands
+//	server.json                       the version of this layout, the server's id and name, and its cluster
+//	server-migrating.json             its name while the disk is too full to migrate an older layout
 //	journal/                          the newest bytes of the other write-ahead logs: see package wal/journal
 //	meta/                             a write-ahead log of commands: the logs, their settings, the groups and the transactions
 //	logs/<id>/fileless                the partitions of a single server that have never had an entry, and have no files

@@ -2,15 +2,8 @@ package engine
 
 import (
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/proto"
-
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
-	"github.com/tidemark/tidemark/service/internal/entry"
-	"github.com/tidemark/tidemark/service/reason"
 )
 
 func (r *rig) epoch() int32 { return r.Logs()[0].LeaderEpoch(r.bounds().Epoch) }
@@ -87,31 +80,5 @@ func TestARestoreKeepsTheIDOfALogAndEndsItsEpoch(t *testing.T) {
 		require.Equal(r.t, r.Logs()[0].UUID, m.Logs()[0].UUID)
 		require.Greater(r.t, m.epoch(), n.epoch())
 		require.Equal(r.t, []int{5, 14}, []int{m.endOf(r.epoch()), m.endOf(n.epoch())})
-	})
-}
-
-func TestAClusterUsesNothingThatAnOlderMemberLacks(t *testing.T) {
-	withFleet(t, 3, func(f *fleet) {
-		a, c := f.nodes[0], f.nodes[2]
-		c.isolate()
-		synctest.Wait()
-		older, _ := a.member.Peers.Heard(3)
-		older = proto.CloneOf(older)
-		older.Kafka4 = false
-		a.Receive(Packet{Hello: older})
-		time.Sleep(5 * time.Second)
-		require.EqualValues(f.t, -1, a.epoch())
-		for _, config := range []*pb.LogConfig{{MaxRecordBytes: entry.MaxPayload + 1}, {AppendTime: new(true)}} {
-			_, err := a.UpdateLog("a", config)
-			require.Contains(f.t, requireReason(f.t, reason.Unsupported, err).Message, "member c")
-		}
-
-		c.connect()
-		f.await("a has heard of c's upgrade", func() bool { return a.epoch() >= 0 })
-		c.crash()
-		a.crash()
-		a.start()
-		time.Sleep(5 * time.Second)
-		require.GreaterOrEqual(f.t, a.epoch(), int32(0), "a silent member takes nothing back")
 	})
 }

@@ -9,10 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/proto"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
-	"github.com/tidemark/tidemark/service/internal/backup"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -90,42 +88,6 @@ func TestMemberThatMissedTheCreationsFitsOnItsDisk(t *testing.T) {
 		c.reboot()
 		f.resumes(0)
 		c.hasWideLogs("votes-0")
-	})
-}
-
-func TestNewMemberFollowsTheFormatOfTheOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFleet(t).grow(1, withPartitions(filelessFrom-1))
-		a := f.nodes[0]
-		_, err := a.UpdateLog("a", withPartitions(filelessFrom))
-		require.NoError(t, err)
-		b := f.spare(waltest.New(512))
-		f.add(b)
-		require.Equal(t, 4, b.Identity().Format, "the member cannot go back")
-
-		require.NoError(t, UseModernGroups(a.Engine))
-		c := f.spare(waltest.New(512))
-		f.add(c)
-		c.isFileless()
-	})
-}
-
-func TestLastMemberOfAnUpgradeCanStillGoBack(t *testing.T) {
-	withFleet(t, 3, func(f *fleet) {
-		a, c := f.nodes[0], f.nodes[2]
-		require.NoError(t, c.stop())
-		synctest.Wait()
-		older, _ := a.member.Peers.Heard(3)
-		older = proto.CloneOf(older)
-		older.Owners = false
-		a.Receive(Packet{Hello: older})
-		_, err := a.CreateLog("b", withPartitions(filelessFrom))
-		require.NoError(t, err)
-		c.start()
-		f.settle()
-		for _, n := range f.nodes {
-			require.Equal(t, 4, n.Identity().Format, "the member cannot go back")
-		}
 	})
 }
 
@@ -217,22 +179,6 @@ func TestRestoreListsNoPartitionWithRecords(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, d.RemoveAll(dirOfA+"/0")) // before a start could correct the list
 		rigOn(r.t, d).hasLost(0)
-	})
-}
-
-func TestRestoreKeepsTheFormatOfItsSource(t *testing.T) {
-	withVault(t, withPartitions(filelessFrom-1), func(r *rig, v *vault) {
-		_, err := r.UpdateLog("a", withPartitions(filelessFrom))
-		require.NoError(t, err)
-		v.run()
-		require.Equal(t, 3, v.restored().Identity().Format, "the restore has raised the format")
-
-		require.NoError(t, UseModernGroups(r.Engine)) // changes nothing else in the backup
-		v.run()
-		point, err := backup.Find(ctx, v, time.Time{})
-		require.NoError(t, err)
-		require.True(t, point.Cursor.Raised)
-		require.Equal(t, []string{"fileless"}, v.restored().names(dirOfA))
 	})
 }
 

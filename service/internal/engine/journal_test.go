@@ -51,13 +51,6 @@ func keyedAt(offset uint64) entry.Batch {
 	return pack(records...)
 }
 
-// downgrade stops the engine, and gives its directory format 1.
-func (r *rig) downgrade() {
-	id := r.Identity()
-	require.NoError(r.t, errors.Join(r.Close(), r.disk.RemoveAll("data/"+journalName)))
-	replaceFile(r.t, r.disk, "data/"+identityName, fmt.Appendf(nil, `{"format":1,"server_id":%q}`, id.ServerID))
-}
-
 // debts are what each partition owes after a power cut at one moment.
 type debts struct {
 	partitions [crowdSize]promise
@@ -169,7 +162,7 @@ func TestPowerCutsWithManyPartitions(t *testing.T) {
 			_, err := c.CreateLog("c", &pb.LogConfig{Partitions: 2, Compact: true, SegmentBytes: wal.MinSegmentSize})
 			require.NoError(t, err)
 			c.burst()
-			c.downgrade()
+			c.downgrade(1)
 			c.tuning.sharing, c.racy = []journal.Sharing{journal.Always, journal.WhenBusy}[seed%2], true
 			c.disk.OnChange(c.note)
 			c.open()
@@ -254,27 +247,6 @@ func TestStalledSyncOfOnePartitionHidesNoRecordOfAnother(t *testing.T) {
 		time.Sleep(time.Second)
 		require.EqualValues(t, 3, r.bounds().HighWatermark)
 	})
-}
-
-func TestMigrationWaitsForSpaceAndForAnOlderServer(t *testing.T) {
-	r := simulated(t, nil)
-	r.fill(1, 1)
-	r.downgrade()
-	older, err := wal.Open("data/meta", &wal.Options{FS: r.disk.FS()})
-	require.NoError(t, err)
-	_, err = Open(r.options)
-	require.ErrorContains(t, err, "another server is using")
-	require.NoError(t, older.Close())
-
-	r.disk.SetLimit(r.disk.Used())
-	r.open()
-	r.holds(0, 1)
-	require.Equal(t, 1, r.Identity().Format)
-
-	r.disk.SetLimit(0)
-	r.restart()
-	r.holds(0, 1)
-	require.Equal(t, 3, r.Identity().Format)
 }
 
 func TestEmptyPartitionOfAnotherLogIsRefused(t *testing.T) {

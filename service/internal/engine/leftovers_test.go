@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/proto"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/producers"
@@ -141,24 +140,13 @@ func TestNamesThatAppendStayForSevenDays(t *testing.T) {
 	})
 }
 
-func TestAClusterFreesNamesOnlyIfAllMembersCan(t *testing.T) {
+func TestAClusterFreesNames(t *testing.T) {
 	withFleet(t, 3, func(f *fleet) {
-		a, c := f.nodes[0], f.nodes[2]
+		a := f.nodes[0]
 		p := a.named("p")
-		c.isolate()
-		synctest.Wait()
-		older, _ := a.member.Peers.Heard(3)
-		older = proto.CloneOf(older)
-		older.FreesNames = false
-		a.Receive(Packet{Hello: older})
-		_, err := a.FreeProducerNames(ctx, everyName)
-		require.Contains(t, requireReason(t, reason.Unsupported, err).Message, "member c")
-
-		c.connect()
-		f.await("a has heard of c's upgrade", func() bool {
-			freed, _ := a.FreeProducerNames(ctx, everyName)
-			return len(freed) == 1
-		})
+		freed, err := a.FreeProducerNames(ctx, everyName)
+		require.NoError(t, err)
+		require.Len(t, freed, 1)
 		for _, n := range f.nodes {
 			f.await("the name is gone", func() bool { return n.Usage().ProducerNames == 0 })
 		}

@@ -27,7 +27,7 @@ func Outline(e *Engine) *outline.Logs { return e.logs.Outline() }
 
 // CreateLog creates a log, and returns once that is durable. A nil config means the defaults. The
 // reasons of an error include Invalid, LogExists, and NoSpace. Beyond Options.PartitionLimit, the
-// reason is TooLarge. Beyond MaxPartitions, it is Unsupported until all members of a cluster are upgraded.
+// reason is TooLarge.
 func (e *Engine) CreateLog(name string, config *pb.LogConfig) (*Log, error) {
 	if err := CheckName(name); err != nil {
 		return nil, err

@@ -170,7 +170,6 @@ func TestRestoreKeepsTheOffsetsOfAModernGroupAndDropsItsMembers(t *testing.T) {
 		n := v.restored()
 		require.Nil(r.t, n.Group("g").Membership)
 		require.Equal(r.t, Outline(r.Engine).All(), Outline(n.Engine).All())
-		require.Equal(r.t, 3, n.Identity().Format)
 		n.change("bob")
 		n.hasGroups("g: a/0=2 bob")
 	})
@@ -206,8 +205,6 @@ func TestModernMembersAreEncryptedAndPassVerify(t *testing.T) {
 func TestAFullDiskRefusesAChangeOfMembersAndKeepsTheEarlierOnes(t *testing.T) {
 	r := simulated(t, small())
 	r.fillDisk()
-	r.disk.SetLimit(r.disk.Used())
-	requireReason(t, reason.NoSpace, r.tryChange(changeOf("eve"))) // the first use replaces server.json
 	r.disk.SetLimit(r.disk.Used() + 64<<10)
 	r.change("ann")
 	big := changeOf("bob -ann")
@@ -219,4 +216,25 @@ func TestAFullDiskRefusesAChangeOfMembersAndKeepsTheEarlierOnes(t *testing.T) {
 	r.disk.SetLimit(0)
 	require.NoError(t, r.tryChange(big))
 	r.hasGroups("g: bob")
+}
+
+// A member's saved partitions name their logs by id.
+func TestModernMembersAndTheIDsOfLogsSurviveABootstrapAndATakeover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := simulated(t, nil)
+		r.change("ann")
+		logs := Outline(r.Engine).All()
+		f := r.bootstrap()
+		a, b := f.nodes[0], f.standby()
+		a.isolate()
+		b.force()
+		a.connect()
+		f.settle()
+		for _, n := range f.nodes {
+			require.Equal(t, "g: ann", groupsText(n.Engine))
+			require.Equal(t, logs, Outline(n.Engine).All())
+			require.EqualValues(t, logs[0].ID, n.Logs()[0].UUID)
+		}
+		b.change("bob")
+	})
 }

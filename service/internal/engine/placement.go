@@ -16,7 +16,7 @@ type Placement struct{ e *Engine }
 func PlacementOf(e *Engine) Placement { return Placement{e} }
 
 // Err returns nil if a partition may be on only some members. Otherwise all changes fail with it. Its reason
-// is Unsupported on a single server and until all members are upgraded, and Invalid with manual elections.
+// is Unsupported on a single server, and Invalid with manual elections.
 func (p Placement) Err() error {
 	if p.e.member == nil {
 		return single.ErrAlone

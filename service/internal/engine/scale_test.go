@@ -183,7 +183,7 @@ func TestCostsOfACluster(t *testing.T) {
 func TestCostsOfTheCatalog(t *testing.T) {
 	few := []int{300}
 	for _, partitions := range scale.Pick(t, few, few, few, []int{DefaultPartitionLimit, MaxPartitionLimit, 100_000}) {
-		state, roster := catalog.New(0), &pb.Roster{Places: true}
+		state, roster := catalog.New(0), new(pb.Roster)
 		commit := func(plan catalog.Plan) (size int, planning, applying time.Duration) {
 			var command *pb.Command
 			var err error

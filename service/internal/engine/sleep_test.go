@@ -131,10 +131,10 @@ func TestGroupsSleepWithoutAFollowerAndAfterItsReturn(t *testing.T) {
 	})
 }
 
-func TestGroupsStayAwakeForAnOlderRelease(t *testing.T) {
+func TestGroupsStayAwakeForAMemberWithoutBonds(t *testing.T) {
 	withSleepers(t, func(f *fleet, _, _, c *node) {
 		_, before := c.leaders()
-		f.update(func(f *fleet) { f.old["c"] = true })
+		f.update(func(f *fleet) { f.unbonded["c"] = true })
 		time.Sleep(5 * time.Second)
 		require.Greater(f.t, f.messagesDuring(func() {}), 6*2*25) // a heartbeat and its answer, 10 times a second
 		names, after := c.leaders()

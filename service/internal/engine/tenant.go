@@ -7,10 +7,6 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 )
 
-// ExpectTenants announces that appends will set Conditions.Owner. A cluster ignores that field until
-// one member has made this call, and all members are upgraded. From then on, it takes no older member.
-func ExpectTenants(e *Engine) { e.logs.HasTenants.Store(true) }
-
 // Tenant makes changes for one principal. A log or a group counts for the principal that has last made
 // it grow. Each limit has a reserve of one more eighth, for the principals that hold little.
 type Tenant struct {
@@ -56,11 +52,8 @@ func (t Tenant) CommitOffsets(group string, offsets []*pb.GroupOffset) error {
 }
 
 // ChangeMembers stores a change of a modern group, and returns once that is durable. The errors are
-// those of [Engine.SetMembership] and [UseModernGroups].
+// those of [Engine.SetMembership].
 func (t Tenant) ChangeMembers(c *pb.MembersChange) error {
-	if err := UseModernGroups(t.e); err != nil {
-		return err
-	}
 	return t.e.changeGroup(consumers.ChangeMembers(c).For(t.principal))
 }
 

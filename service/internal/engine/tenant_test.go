@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/proto"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -35,7 +34,6 @@ func TestAProducerStaysWithItsOwner(t *testing.T) {
 	withVault(t, small(), func(r *rig, v *vault) {
 		r.put(batchAt(0, 1), ownedBy(0, 0, 0))
 		r.restart()
-		require.Equal(r.t, 3, r.dir.Identity().Format)
 		r.put(batchAt(1, 1), ownedBy(2, 0, 1)) // another owner comes first
 		r.repeats(0, ownedBy(1, 0, 0))
 		r.put(batchAt(2, 1), ownedBy(1, 0, 1))
@@ -54,31 +52,14 @@ func TestAProducerStaysWithItsOwner(t *testing.T) {
 		check(r)
 		r.restart()
 		check(r)
-		require.NoError(r.t, r.dir.SaveIdentity(*r.dir.Identity()))
-		require.Equal(r.t, 5, r.dir.Identity().Format)
 	})
 }
 
-func TestEntriesGetOwnersOnceAllMembersReadThem(t *testing.T) {
+func TestOwnersSurviveAChangeOfTheLeader(t *testing.T) {
 	withFleet(t, 3, func(f *fleet) {
-		a, c := f.nodes[0], f.nodes[2]
 		f.leader().put(batchAt(0, 1), ownedBy(1, 0, 0))
-		require.Zero(t, f.leader().log().CommittedState().Producers[0].Owner)
-		c.isolate()
-		synctest.Wait()
-		older, _ := a.member.Peers.Heard(3)
-		older = proto.CloneOf(older)
-		older.Owners = false
-		a.Receive(Packet{Hello: older})
-		ExpectTenants(a.Engine)
-		a.named("p") // any change amends the roster first
-		require.False(t, a.meta.AllowsOwners())
-
-		c.connect()
-		for _, n := range f.nodes {
-			f.await("owners are allowed", n.meta.AllowsOwners)
-		}
-		f.leader().put(batchAt(1, 1), ownedBy(2, 0, 1))
+		require.EqualValues(t, 1, f.leader().log().CommittedState().Producers[0].Owner)
+		f.leader().put(batchAt(1, 1), ownedBy(2, 0, 0))
 		f.leader().put(batchAt(2, 1), ownedBy(1, 0, 1))
 		f.hold(0, 3)
 		f.leader().crash()

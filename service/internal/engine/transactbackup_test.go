@@ -44,7 +44,6 @@ func TestARestoreKeepsOnlyTheTransactionsThatItsCatalogHasCommitted(t *testing.T
 			n.hasOffsets("g: a/0=1")
 			n = vaultAfterARun(n).restored()
 		}
-		require.EqualValues(t, 2, n.Identity().Level)
 		_, err := n.transactions.End(ctx, open.ending(true))
 		requireRefusal(t, TransactionUnknownProducer, err)
 		n.app("x").write("b", "next").commit().write("b", "no").abort()

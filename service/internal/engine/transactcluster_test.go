@@ -244,20 +244,6 @@ func TestAForcedPromotionEndsATransactionThatItsCatalogLacks(t *testing.T) {
 	})
 }
 
-func TestAnOlderMemberBlocksTransactionsUntilItsUpgrade(t *testing.T) {
-	withFleet(t, 3, func(f *fleet) {
-		c := f.nodes[2].outdate()
-		time.Sleep(time.Second)
-		_, err := f.coordinator().transactions.Init(ctx, starting("x"))
-		require.Contains(t, requireReason(t, reason.Unsupported, err).Message, "transactions while member c has an older version")
-		c.upgrade()
-		time.Sleep(time.Second)
-		f.app("x").write("a", "x").commit()
-		f.show("a", "x")
-		c.awaitFormat(6)
-	})
-}
-
 func TestAnAppendBesideTransactionsSendsOnlyItsOwnEntry(t *testing.T) {
 	withFleet(t, 3, func(f *fleet) {
 		f.app("x").write("a", "x").abort().write("a", "open")

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
-	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/transactors"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/transact"
@@ -41,8 +40,7 @@ const (
 	TransactionalIDLife   = transactors.Life // after its last use
 )
 
-// TransactionsOf returns the transactions of an engine. With the first transactional id, older versions refuse its
-// directory, and its cluster takes no older member. While it has one, the reason is Unsupported.
+// TransactionsOf returns the transactions of an engine.
 func TransactionsOf(e *Engine) *Transactions { return e.transactions }
 
 // TransactionRefusalOf returns the refusal in an error of [Transactions], or 0.
@@ -60,11 +58,10 @@ func Committed(c Cursor) CommittedCursor { return partition.Committed(c) }
 
 func (e *Engine) newTransactions(life context.Context) *Transactions {
 	return transact.New(life, transact.Config{
-		Logs:     e.logs,
-		Queue:    e.queue,
-		Leader:   e.mode.Coordinator,
-		Confirm:  func(ctx context.Context) error { return GroupBarrier(ctx, e) },
-		UseLevel: func() error { return e.useLevel(rosters.Transactions) },
+		Logs:    e.logs,
+		Queue:   e.queue,
+		Leader:  e.mode.Coordinator,
+		Confirm: func(ctx context.Context) error { return GroupBarrier(ctx, e) },
 		Call: func(ctx context.Context, member uint64, call *peerpb.TransactionCall) (*peerpb.TransactionAnswer, error) {
 			response, err := e.member.Peers.Call(ctx, member, &peerpb.PeerRequest{Request: &peerpb.PeerRequest_Transaction{Transaction: call}})
 			return response.GetTransaction(), err

@@ -621,12 +621,10 @@ func TestALogWithoutTransactionsIsStoredAsBefore(t *testing.T) {
 		require.Nil(t, state.Transactors)
 		_, err := r.transactions.Init(ctx, TransactionStart{Producer: TransactionProducer{Name: "x"}, Timeout: time.Hour})
 		requireRefusal(t, TransactionBadTimeout, err)
-		require.Zero(t, r.Identity().Level)
 		before := r.log().CommittedState()
 
 		r.create("b", nil)
 		r.app("x").write("b", "x").abort()
-		require.EqualValues(t, 2, r.Identity().Level)
 		require.Equal(t, fmt.Sprint(before), fmt.Sprint(r.log().CommittedState()))
 		require.NotContains(t, fmt.Sprint(before), "transaction")
 	})

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/proto"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/replica"
@@ -356,21 +355,6 @@ func TestFilelessReplicasRejoinAfterAForcedPromotion(t *testing.T) {
 		c.takesFirst(1)
 		f.resumes(0)
 		require.NoError(t, checkValues(a.nth(1), 0, 1))
-	})
-}
-
-func TestMemberKeepsItsFormatWhileAnotherIsOlder(t *testing.T) {
-	withFleet(t, 3, func(f *fleet) {
-		a := f.nodes[0]
-		f.nodes[2].isolate()
-		synctest.Wait()
-		older, _ := a.member.Peers.Heard(3)
-		older = proto.CloneOf(older)
-		older.Owners = false
-		a.Receive(Packet{Hello: older})
-		_, err := a.CreateLog("b", withPartitions(filelessFrom))
-		require.NoError(t, err)
-		require.Equal(t, 4, a.Identity().Format, "the member cannot go back")
 	})
 }
 

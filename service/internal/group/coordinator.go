@@ -47,7 +47,6 @@ type store interface {
 	Barrier(context.Context) error
 	Log(name string) (*engine.Log, error)
 	Outline() *outline.Logs
-	UseModernGroups() error
 	Groups() []*pb.GroupState
 	Group(name string) *pb.GroupState
 	For(principal string) tenant
@@ -69,8 +68,6 @@ func (e engineStore) Barrier(ctx context.Context) error { return engine.GroupBar
 func (e engineStore) For(principal string) tenant { return engine.TenantOf(e.Engine, principal) }
 
 func (e engineStore) Outline() *outline.Logs { return engine.Outline(e.Engine) }
-
-func (e engineStore) UseModernGroups() error { return engine.UseModernGroups(e.Engine) }
 
 // Config configures a [Coordinator]. No field is required.
 type Config struct {

@@ -97,9 +97,6 @@ func (c *Coordinator) hearJoin(name string, h *modern.Heartbeat) (visit, error) 
 	if err != nil {
 		return visit{}, err
 	}
-	if err := c.store.UseModernGroups(); err != nil {
-		return visit{}, err
-	}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()

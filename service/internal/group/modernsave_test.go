@@ -144,16 +144,6 @@ func TestADeposedCoordinatorGivesNoPartition(t *testing.T) {
 	})
 }
 
-func TestAClusterWithAnOlderMemberRefusesAndChangesNothing(t *testing.T) {
-	run(t, func(t *testing.T, r *rig) {
-		classic := r.consumer().lead(0, 1)
-		r.disk.fail("use", reason.New(reason.Unsupported, "member b has an older version"))
-		x := r.reader("x")
-		require.Equal(t, reason.Unsupported, reason.Of(x.send(x.full()).answer().err))
-		r.is(Stable, classic)
-	})
-}
-
 func TestWithoutRoomOnlyTheNewMemberIsRefused(t *testing.T) {
 	for name, fill := range map[string]func(*rig){
 		"members": func(r *rig) { r.limits.members = 1 },

@@ -45,8 +45,6 @@ func (d *disk) Barrier(context.Context) error { return d.before("barrier", "g") 
 
 func (d *disk) Outline() *outline.Logs { return engine.Outline(d.Engine) }
 
-func (d *disk) UseModernGroups() error { return d.before("use", "g") }
-
 func (d *disk) before(write, group string) error {
 	d.mu.Lock()
 	hook := d.hook

@@ -87,7 +87,6 @@ func TestAnInvalidHeartbeatChangesNothing(t *testing.T) {
 		require.Contains(t, *resp.ErrorMessage, c.says)
 	}
 	requireCode(t, kerr.GroupIDNotFound, w.describeModern().ErrorCode)
-	require.False(t, r.Engine.Identity().IsRaised())
 
 	odd := w.beat(joining("m", "default", "default", "\xff", ""))
 	requireCode(t, nil, odd.ErrorCode)

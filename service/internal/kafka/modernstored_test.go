@@ -32,7 +32,6 @@ func TestAStoredModernGroupGoesOn(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, engine.Sound, reports[0].Verdict)
 			r := simulate(t, func(o *servertest.Options) { o.Engine = engine.Options{Dir: path, Reserve: -1} })
-			require.EqualValues(t, 1, r.Engine.Identity().Level)
 			r.hasStoredGroup()
 			r.continuesStoredGroup()
 		})

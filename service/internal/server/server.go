@@ -229,9 +229,6 @@ func (s *Server) attach(e *engine.Engine) {
 	s.config.Engine = e
 	s.config.Guard.FollowCluster(e.GuardedMember)
 	s.groups = group.New(e, group.Config{Logger: s.config.Logger, Session: s.config.ConsumerSession, MayRead: s.tenantMayRead})
-	if s.hasTenants() {
-		engine.ExpectTenants(e)
-	}
 	s.metrics.attach(s)
 	close(s.attached)
 }

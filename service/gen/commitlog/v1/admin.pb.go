@@ -1679,7 +1679,7 @@ type ProducerFilter struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Prefix        string                 `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	IdleMs        uint64                 `protobuf:"varint,3,opt,name=idle_ms,json=idleMs,proto3" json:"idle_ms,omitempty"` // not used within that time
-	Principal     string                 `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`          // an older server ignores it
+	Principal     string                 `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2946,11 +2946,10 @@ type RebalanceRequest struct {
 	DryRun         bool                   `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`                           // only return the moves
 	BytesPerSecond uint64                 `protobuf:"varint,2,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"` // that each member takes for new replicas from now on; 0 keeps the limit
 	Drain          string                 `protobuf:"bytes,3,opt,name=drain,proto3" json:"drain,omitempty"`                                            // only move the partitions of this member, and give it no new ones
-	// A server without MoveList.checks_room ignores these.
-	Remove        string `protobuf:"bytes,4,opt,name=remove,proto3" json:"remove,omitempty"`                      // with dry_run: plan what RemoveMember would do for this member
-	RateOnly      bool   `protobuf:"varint,5,opt,name=rate_only,json=rateOnly,proto3" json:"rate_only,omitempty"` // plan nothing
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Remove         string                 `protobuf:"bytes,4,opt,name=remove,proto3" json:"remove,omitempty"`                                          // with dry_run: plan what RemoveMember would do for this member
+	RateOnly       bool                   `protobuf:"varint,5,opt,name=rate_only,json=rateOnly,proto3" json:"rate_only,omitempty"`                     // plan nothing
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RebalanceRequest) Reset() {
@@ -3094,10 +3093,9 @@ type MoveList struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Moves          []*Move                `protobuf:"bytes,1,rep,name=moves,proto3" json:"moves,omitempty"`
 	BytesPerSecond uint64                 `protobuf:"varint,2,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
-	Reordered      uint32                 `protobuf:"varint,3,opt,name=reordered,proto3" json:"reordered,omitempty"`                     // in the answer to Rebalance: partitions that only get another preferred leader
-	Notices        []string               `protobuf:"bytes,4,rep,name=notices,proto3" json:"notices,omitempty"`                          // in the answers to Rebalance and CancelMoves: what will be amiss after the moves
-	ChecksRoom     bool                   `protobuf:"varint,5,opt,name=checks_room,json=checksRoom,proto3" json:"checks_room,omitempty"` // false in the answers of older servers, which begin moves that do not fit
-	Cancelled      *Cancelled             `protobuf:"bytes,6,opt,name=cancelled,proto3" json:"cancelled,omitempty"`                      // in the answer to CancelMoves; absent in that of an older server
+	Reordered      uint32                 `protobuf:"varint,3,opt,name=reordered,proto3" json:"reordered,omitempty"` // in the answer to Rebalance: partitions that only get another preferred leader
+	Notices        []string               `protobuf:"bytes,4,rep,name=notices,proto3" json:"notices,omitempty"`      // in the answers to Rebalance and CancelMoves: what will be amiss after the moves
+	Cancelled      *Cancelled             `protobuf:"bytes,6,opt,name=cancelled,proto3" json:"cancelled,omitempty"`  // in the answer to CancelMoves
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -3158,13 +3156,6 @@ func (x *MoveList) GetNotices() []string {
 		return x.Notices
 	}
 	return nil
-}
-
-func (x *MoveList) GetChecksRoom() bool {
-	if x != nil {
-		return x.ChecksRoom
-	}
-	return false
 }
 
 func (x *MoveList) GetCancelled() *Cancelled {
@@ -3612,15 +3603,13 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x06remove\x18\x04 \x01(\tR\x06remove\x12\x1b\n" +
 	"\trate_only\x18\x05 \x01(\bR\brateOnly\"\x12\n" +
 	"\x10ListMovesRequest\"\x14\n" +
-	"\x12CancelMovesRequest\"\xee\x01\n" +
+	"\x12CancelMovesRequest\"\xd3\x01\n" +
 	"\bMoveList\x12(\n" +
 	"\x05moves\x18\x01 \x03(\v2\x12.commitlog.v1.MoveR\x05moves\x12(\n" +
 	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecond\x12\x1c\n" +
 	"\treordered\x18\x03 \x01(\rR\treordered\x12\x18\n" +
-	"\anotices\x18\x04 \x03(\tR\anotices\x12\x1f\n" +
-	"\vchecks_room\x18\x05 \x01(\bR\n" +
-	"checksRoom\x125\n" +
-	"\tcancelled\x18\x06 \x01(\v2\x17.commitlog.v1.CancelledR\tcancelled\"9\n" +
+	"\anotices\x18\x04 \x03(\tR\anotices\x125\n" +
+	"\tcancelled\x18\x06 \x01(\v2\x17.commitlog.v1.CancelledR\tcancelledJ\x04\b\x05\x10\x06\"9\n" +
 	"\tCancelled\x12\x14\n" +
 	"\x05moves\x18\x01 \x01(\rR\x05moves\x12\x16\n" +
 	"\x06drains\x18\x02 \x01(\rR\x06drains\"\xe4\x01\n" +

@@ -225,7 +225,6 @@ type BackupCursor struct {
 	TakenBy       uint64                 `protobuf:"varint,6,opt,name=taken_by,json=takenBy,proto3" json:"taken_by,omitempty"`
 	Encrypted     bool                   `protobuf:"varint,7,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
 	EarlierSeries uint64                 `protobuf:"varint,18,opt,name=earlier_series,json=earlierSeries,proto3" json:"earlier_series,omitempty"` // at least so many series directly before this one are of the same cluster
-	Raised        bool                   `protobuf:"varint,19,opt,name=raised,proto3" json:"raised,omitempty"`                                    // the server's directory has had the format 5 or a newer one. Older servers do not tell
 	Point         uint64                 `protobuf:"varint,8,opt,name=point,proto3" json:"point,omitempty"`                                       // the number of the last piece that has ended a run, or 0
 	FirstWholeMs  int64                  `protobuf:"zigzag64,9,opt,name=first_whole_ms,json=firstWholeMs,proto3" json:"first_whole_ms,omitempty"` // the time of the first such piece with no incomplete partition, or 0
 	Catalog       uint64                 `protobuf:"varint,10,opt,name=catalog,proto3" json:"catalog,omitempty"`                                  // the number of the piece with the newest catalog
@@ -328,13 +327,6 @@ func (x *BackupCursor) GetEarlierSeries() uint64 {
 		return x.EarlierSeries
 	}
 	return 0
-}
-
-func (x *BackupCursor) GetRaised() bool {
-	if x != nil {
-		return x.Raised
-	}
-	return false
 }
 
 func (x *BackupCursor) GetPoint() uint64 {
@@ -719,7 +711,7 @@ const file_commitlog_v1_backup_proto_rawDesc = "" +
 	"\bas_of_ms\x18\x04 \x01(\x12R\x06asOfMs\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x05 \x01(\bR\n" +
-	"incomplete\"\xcf\x05\n" +
+	"incomplete\"\xbd\x05\n" +
 	"\fBackupCursor\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1a\n" +
 	"\bprevious\x18\x02 \x01(\x06R\bprevious\x12\x17\n" +
@@ -729,8 +721,7 @@ const file_commitlog_v1_backup_proto_rawDesc = "" +
 	"\vincarnation\x18\x05 \x01(\rR\vincarnation\x12\x19\n" +
 	"\btaken_by\x18\x06 \x01(\x04R\atakenBy\x12\x1c\n" +
 	"\tencrypted\x18\a \x01(\bR\tencrypted\x12%\n" +
-	"\x0eearlier_series\x18\x12 \x01(\x04R\rearlierSeries\x12\x16\n" +
-	"\x06raised\x18\x13 \x01(\bR\x06raised\x12\x14\n" +
+	"\x0eearlier_series\x18\x12 \x01(\x04R\rearlierSeries\x12\x14\n" +
 	"\x05point\x18\b \x01(\x04R\x05point\x12$\n" +
 	"\x0efirst_whole_ms\x18\t \x01(\x12R\ffirstWholeMs\x12\x18\n" +
 	"\acatalog\x18\n" +
@@ -747,7 +738,7 @@ const file_commitlog_v1_backup_proto_rawDesc = "" +
 	"\vStartsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\aR\x05value:\x028\x01B\x06\n" +
-	"\x04_end\"\xf1\x03\n" +
+	"\x04_endJ\x04\b\x13\x10\x14\"\xf1\x03\n" +
 	"\x0eBackupPosition\x12\x15\n" +
 	"\x06log_id\x18\x01 \x01(\x04R\x05logId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x14\n" +

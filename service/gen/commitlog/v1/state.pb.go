@@ -751,9 +751,8 @@ type Founding struct {
 	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"` // of the meta log, after the command that has made the partition
 	Voters        []uint64               `protobuf:"varint,2,rep,packed,name=voters,proto3" json:"voters,omitempty"`
 	Incarnation   uint32                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Placed        bool                   `protobuf:"varint,4,opt,name=placed,proto3" json:"placed,omitempty"`     // only the voters had the partition
-	Turn          *uint32                `protobuf:"varint,5,opt,name=turn,proto3,oneof" json:"turn,omitempty"`   // otherwise voter (turn + partition) of the roster should lead; absent: the id of the log
-	Fileless      bool                   `protobuf:"varint,6,opt,name=fileless,proto3" json:"fileless,omitempty"` // the members have agreed to raise their formats, so its replicas may begin without files
+	Placed        bool                   `protobuf:"varint,4,opt,name=placed,proto3" json:"placed,omitempty"`   // only the voters had the partition
+	Turn          *uint32                `protobuf:"varint,5,opt,name=turn,proto3,oneof" json:"turn,omitempty"` // otherwise voter (turn + partition) of the roster should lead; absent: the id of the log
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -821,13 +820,6 @@ func (x *Founding) GetTurn() uint32 {
 		return *x.Turn
 	}
 	return 0
-}
-
-func (x *Founding) GetFileless() bool {
-	if x != nil {
-		return x.Fileless
-	}
-	return false
 }
 
 type NamedProducer struct {
@@ -951,7 +943,6 @@ type MetaState struct {
 	Version       uint64                 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"` // the number of commands in a cluster, without those for groups
 	Roster        *Roster                `protobuf:"bytes,7,opt,name=roster,proto3" json:"roster,omitempty"`
 	FreedIds      []uint64               `protobuf:"fixed64,8,rep,packed,name=freed_ids,json=freedIds,proto3" json:"freed_ids,omitempty"` // of the producers whose names were freed last, oldest first
-	Placed        bool                   `protobuf:"varint,9,opt,name=placed,proto3" json:"placed,omitempty"`                             // some command has had a placement
 	Transactors   *Transactors           `protobuf:"bytes,10,opt,name=transactors,proto3" json:"transactors,omitempty"`                   // absent if there never was one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1036,13 +1027,6 @@ func (x *MetaState) GetFreedIds() []uint64 {
 	return nil
 }
 
-func (x *MetaState) GetPlaced() bool {
-	if x != nil {
-		return x.Placed
-	}
-	return false
-}
-
 func (x *MetaState) GetTransactors() *Transactors {
 	if x != nil {
 		return x.Transactors
@@ -1053,16 +1037,17 @@ func (x *MetaState) GetTransactors() *Transactors {
 // Roster has the members that the operator wants. The leader of each raft group changes its
 // seats to match.
 type Roster struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`                   // rises with each change
-	Members       []*Peer                `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`                    // by id; removed ones stay
-	Promoted      uint64                 `protobuf:"varint,3,opt,name=promoted,proto3" json:"promoted,omitempty"`                 // with manual elections, this member leads
-	Incarnation   uint32                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`           // of the last takeover
-	Kafka4        bool                   `protobuf:"varint,5,opt,name=kafka4,proto3" json:"kafka4,omitempty"`                     // all members have had Hello.kafka4 at one time
-	Places        bool                   `protobuf:"varint,6,opt,name=places,proto3" json:"places,omitempty"`                     // all members have Hello.places
-	MoveRate      uint64                 `protobuf:"varint,7,opt,name=move_rate,json=moveRate,proto3" json:"move_rate,omitempty"` // the bytes a second that a member takes for new replicas; 0: the default
-	Level         uint32                 `protobuf:"varint,8,opt,name=level,proto3" json:"level,omitempty"`                       // the cluster uses this Peer.level, and takes no member with a lower one
-	Owners        bool                   `protobuf:"varint,30,opt,name=owners,proto3" json:"owners,omitempty"`                    // entries may have an owner, and all members have Hello.owners
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Version     uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`                   // rises with each change
+	Members     []*Peer                `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`                    // by id; removed ones stay
+	Promoted    uint64                 `protobuf:"varint,3,opt,name=promoted,proto3" json:"promoted,omitempty"`                 // with manual elections, this member leads
+	Incarnation uint32                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`           // of the last takeover
+	MoveRate    uint64                 `protobuf:"varint,7,opt,name=move_rate,json=moveRate,proto3" json:"move_rate,omitempty"` // the bytes a second that a member takes for new replicas; 0: the default
+	Level       uint32                 `protobuf:"varint,8,opt,name=level,proto3" json:"level,omitempty"`                       // the cluster uses this Peer.level, and takes no member with a lower one
+	// True in each new roster, since the release 1a442383 turns features off without them.
+	Kafka4        bool `protobuf:"varint,5,opt,name=kafka4,proto3" json:"kafka4,omitempty"`
+	Places        bool `protobuf:"varint,6,opt,name=places,proto3" json:"places,omitempty"` // it also says how a stored command counts MetaState.version after a takeover
+	Owners        bool `protobuf:"varint,30,opt,name=owners,proto3" json:"owners,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1125,20 +1110,6 @@ func (x *Roster) GetIncarnation() uint32 {
 	return 0
 }
 
-func (x *Roster) GetKafka4() bool {
-	if x != nil {
-		return x.Kafka4
-	}
-	return false
-}
-
-func (x *Roster) GetPlaces() bool {
-	if x != nil {
-		return x.Places
-	}
-	return false
-}
-
 func (x *Roster) GetMoveRate() uint64 {
 	if x != nil {
 		return x.MoveRate
@@ -1151,6 +1122,20 @@ func (x *Roster) GetLevel() uint32 {
 		return x.Level
 	}
 	return 0
+}
+
+func (x *Roster) GetKafka4() bool {
+	if x != nil {
+		return x.Kafka4
+	}
+	return false
+}
+
+func (x *Roster) GetPlaces() bool {
+	if x != nil {
+		return x.Places
+	}
+	return false
 }
 
 func (x *Roster) GetOwners() bool {
@@ -1171,7 +1156,7 @@ type Peer struct {
 	Role          Peer_Role              `protobuf:"varint,7,opt,name=role,proto3,enum=commitlog.v1.Peer_Role" json:"role,omitempty"`
 	Rack          string                 `protobuf:"bytes,8,opt,name=rack,proto3" json:"rack,omitempty"`
 	Draining      bool                   `protobuf:"varint,9,opt,name=draining,proto3" json:"draining,omitempty"` // it gets no placed partition, and is no preferred leader. If it is removed: it still has some
-	Level         uint32                 `protobuf:"varint,10,opt,name=level,proto3" json:"level,omitempty"`      // of its version. From 1 on, it knows Command.change_members, and from 2 on transactions
+	Level         uint32                 `protobuf:"varint,10,opt,name=level,proto3" json:"level,omitempty"`      // of its version: the commands and entries that it knows
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3313,22 +3298,21 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\aRestore\x12\x1f\n" +
 	"\vfirst_epoch\x18\x01 \x01(\x05R\n" +
 	"firstEpoch\x12\x12\n" +
-	"\x04ends\x18\x02 \x03(\x04R\x04ends\"\xb4\x01\n" +
+	"\x04ends\x18\x02 \x03(\x04R\x04ends\"\x9e\x01\n" +
 	"\bFounding\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x16\n" +
 	"\x06voters\x18\x02 \x03(\x04R\x06voters\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\rR\vincarnation\x12\x16\n" +
 	"\x06placed\x18\x04 \x01(\bR\x06placed\x12\x17\n" +
-	"\x04turn\x18\x05 \x01(\rH\x00R\x04turn\x88\x01\x01\x12\x1a\n" +
-	"\bfileless\x18\x06 \x01(\bR\bfilelessB\a\n" +
-	"\x05_turn\"d\n" +
+	"\x04turn\x18\x05 \x01(\rH\x00R\x04turn\x88\x01\x01B\a\n" +
+	"\x05_turnJ\x04\b\x06\x10\a\"d\n" +
 	"\rNamedProducer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\rR\x05epoch\x12\x19\n" +
 	"\bbegan_ms\x18\x04 \x01(\x12R\abeganMs\"%\n" +
 	"\rProducerNames\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\x86\x03\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\xf4\x02\n" +
 	"\tMetaState\x12,\n" +
 	"\x04logs\x18\x01 \x03(\v2\x18.commitlog.v1.LogCommandR\x04logs\x120\n" +
 	"\x06groups\x18\x02 \x03(\v2\x18.commitlog.v1.GroupStateR\x06groups\x129\n" +
@@ -3336,19 +3320,19 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\vnext_log_id\x18\x05 \x01(\x04R\tnextLogId\x12\x18\n" +
 	"\aversion\x18\x06 \x01(\x04R\aversion\x12,\n" +
 	"\x06roster\x18\a \x01(\v2\x14.commitlog.v1.RosterR\x06roster\x12\x1b\n" +
-	"\tfreed_ids\x18\b \x03(\x06R\bfreedIds\x12\x16\n" +
-	"\x06placed\x18\t \x01(\bR\x06placed\x12;\n" +
+	"\tfreed_ids\x18\b \x03(\x06R\bfreedIds\x12;\n" +
 	"\vtransactors\x18\n" +
-	" \x01(\v2\x19.commitlog.v1.TransactorsR\vtransactorsJ\x04\bd\x10e\"\x89\x02\n" +
+	" \x01(\v2\x19.commitlog.v1.TransactorsR\vtransactorsJ\x04\bd\x10eJ\x04\b\t\x10\n" +
+	"\"\x89\x02\n" +
 	"\x06Roster\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12,\n" +
 	"\amembers\x18\x02 \x03(\v2\x12.commitlog.v1.PeerR\amembers\x12\x1a\n" +
 	"\bpromoted\x18\x03 \x01(\x04R\bpromoted\x12 \n" +
-	"\vincarnation\x18\x04 \x01(\rR\vincarnation\x12\x16\n" +
-	"\x06kafka4\x18\x05 \x01(\bR\x06kafka4\x12\x16\n" +
-	"\x06places\x18\x06 \x01(\bR\x06places\x12\x1b\n" +
+	"\vincarnation\x18\x04 \x01(\rR\vincarnation\x12\x1b\n" +
 	"\tmove_rate\x18\a \x01(\x04R\bmoveRate\x12\x14\n" +
 	"\x05level\x18\b \x01(\rR\x05level\x12\x16\n" +
+	"\x06kafka4\x18\x05 \x01(\bR\x06kafka4\x12\x16\n" +
+	"\x06places\x18\x06 \x01(\bR\x06places\x12\x16\n" +
 	"\x06owners\x18\x1e \x01(\bR\x06owners\"\xd6\x02\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +

@@ -150,7 +150,7 @@ func (p planner) newVoters() (ids []uint64) {
 // votersOfJointChange returns the next voters, if they must come in one joint change. That is so if the group
 // survives the loss of any rack before and afterwards. Single steps could give half of the votes to one rack.
 func (p planner) votersOfJointChange() []uint64 {
-	if !p.roster().Places || p.policy.Favorite != 0 {
+	if p.policy.Favorite != 0 {
 		return nil
 	}
 	if p.target.Placement.GetMoving() { // a repair waits for no other change

@@ -125,7 +125,7 @@ func (TransactionCall_Action) EnumDescriptor() ([]byte, []int) {
 	return file_internal_gen_peerpb_peer_proto_rawDescGZIP(), []int{7, 0}
 }
 
-// Hello says who sends a packet or a call, and whom it means.
+// Hello says who sends a packet or a call, and whom it means. A greeting has only cluster_id and from.
 type Hello struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId  string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -133,27 +133,28 @@ type Hello struct {
 	ToId       uint64                 `protobuf:"varint,3,opt,name=to_id,json=toId,proto3" json:"to_id,omitempty"`
 	ToServerId string                 `protobuf:"bytes,4,opt,name=to_server_id,json=toServerId,proto3" json:"to_server_id,omitempty"`
 	ToName     string                 `protobuf:"bytes,10,opt,name=to_name,json=toName,proto3" json:"to_name,omitempty"`
-	Version    string                 `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`                           // of the program
-	Takeover   *v1.Takeover           `protobuf:"bytes,6,opt,name=takeover,proto3" json:"takeover,omitempty"`                         // the last one; absent if there was none
-	Manual     bool                   `protobuf:"varint,7,opt,name=manual,proto3" json:"manual,omitempty"`                            // the sender runs with manual elections
-	Claims     bool                   `protobuf:"varint,8,opt,name=claims,proto3" json:"claims,omitempty"`                            // the operator wants the sender to lead
-	Removed    bool                   `protobuf:"varint,9,opt,name=removed,proto3" json:"removed,omitempty"`                          // the receiver is no member any more
-	Behind     bool                   `protobuf:"varint,11,opt,name=behind,proto3" json:"behind,omitempty"`                           // the sender has not caught up
-	Moved      []*v1.Peer             `protobuf:"bytes,15,rep,name=moved,proto3" json:"moved,omitempty"`                              // the sender hears them, and its roster has other addresses for them
-	Room       *Room                  `protobuf:"bytes,16,opt,name=room,proto3" json:"room,omitempty"`                                // absent if the sender's version does not tell
-	Unheard    bool                   `protobuf:"varint,17,opt,name=unheard,proto3" json:"unheard,omitempty"`                         // the sender has had no packet from the receiver for a second
-	FreesNames bool                   `protobuf:"varint,20,opt,name=frees_names,json=freesNames,proto3" json:"frees_names,omitempty"` // the sender knows Command.free_names
+	Version    string                 `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`   // of the program
+	Takeover   *v1.Takeover           `protobuf:"bytes,6,opt,name=takeover,proto3" json:"takeover,omitempty"` // the last one; absent if there was none
+	Manual     bool                   `protobuf:"varint,7,opt,name=manual,proto3" json:"manual,omitempty"`    // the sender runs with manual elections
+	Claims     bool                   `protobuf:"varint,8,opt,name=claims,proto3" json:"claims,omitempty"`    // the operator wants the sender to lead
+	Removed    bool                   `protobuf:"varint,9,opt,name=removed,proto3" json:"removed,omitempty"`  // the receiver is no member any more
+	Behind     bool                   `protobuf:"varint,11,opt,name=behind,proto3" json:"behind,omitempty"`   // the sender has not caught up
+	Moved      []*v1.Peer             `protobuf:"bytes,15,rep,name=moved,proto3" json:"moved,omitempty"`      // the sender hears them, and its roster has other addresses for them
+	Room       *Room                  `protobuf:"bytes,16,opt,name=room,proto3" json:"room,omitempty"`
+	Unheard    bool                   `protobuf:"varint,17,opt,name=unheard,proto3" json:"unheard,omitempty"` // the sender has had no packet from the receiver for a second
 	// The sender's half of the bond, which stands for the heartbeats of all raft groups. It changes when
 	// the receiver can no longer rely on earlier heartbeats. 0: the sender wants a heartbeat in each group.
-	Bond           uint64  `protobuf:"fixed64,21,opt,name=bond,proto3" json:"bond,omitempty"`
-	ManyPartitions bool    `protobuf:"varint,30,opt,name=many_partitions,json=manyPartitions,proto3" json:"many_partitions,omitempty"` // the sender can have more than 1,000 partitions
-	Kafka4         bool    `protobuf:"varint,31,opt,name=kafka4,proto3" json:"kafka4,omitempty"`                                       // the sender knows leader epochs, LogConfig.append_time, and batches above 4 MiB
-	Places         bool    `protobuf:"varint,32,opt,name=places,proto3" json:"places,omitempty"`                                       // the sender knows placements, preferred leaders, and repairs
-	Leads          *Leads  `protobuf:"bytes,33,opt,name=leads,proto3" json:"leads,omitempty"`
-	Keys           *KeyIds `protobuf:"bytes,34,opt,name=keys,proto3" json:"keys,omitempty"`      // absent if the sender's version does not tell
-	Owners         bool    `protobuf:"varint,40,opt,name=owners,proto3" json:"owners,omitempty"` // the sender reads entries that have an owner
-	Raised         bool    `protobuf:"varint,41,opt,name=raised,proto3" json:"raised,omitempty"` // the sender's directory has the format 6, or a newer one
-	Access         *Access `protobuf:"bytes,42,opt,name=access,proto3" json:"access,omitempty"`  // absent if the sender's version does not tell
+	Bond   uint64  `protobuf:"fixed64,21,opt,name=bond,proto3" json:"bond,omitempty"`
+	Leads  *Leads  `protobuf:"bytes,33,opt,name=leads,proto3" json:"leads,omitempty"`
+	Keys   *KeyIds `protobuf:"bytes,34,opt,name=keys,proto3" json:"keys,omitempty"`
+	Access *Access `protobuf:"bytes,42,opt,name=access,proto3" json:"access,omitempty"` // absent if the sender's version does not tell
+	// Always true. Only the release 1a442383 reads them, and turns features off beside a member without them.
+	FreesNames     bool `protobuf:"varint,20,opt,name=frees_names,json=freesNames,proto3" json:"frees_names,omitempty"`
+	ManyPartitions bool `protobuf:"varint,30,opt,name=many_partitions,json=manyPartitions,proto3" json:"many_partitions,omitempty"`
+	Kafka4         bool `protobuf:"varint,31,opt,name=kafka4,proto3" json:"kafka4,omitempty"`
+	Places         bool `protobuf:"varint,32,opt,name=places,proto3" json:"places,omitempty"`
+	Owners         bool `protobuf:"varint,40,opt,name=owners,proto3" json:"owners,omitempty"`
+	Raised         bool `protobuf:"varint,41,opt,name=raised,proto3" json:"raised,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -286,18 +287,39 @@ func (x *Hello) GetUnheard() bool {
 	return false
 }
 
-func (x *Hello) GetFreesNames() bool {
-	if x != nil {
-		return x.FreesNames
-	}
-	return false
-}
-
 func (x *Hello) GetBond() uint64 {
 	if x != nil {
 		return x.Bond
 	}
 	return 0
+}
+
+func (x *Hello) GetLeads() *Leads {
+	if x != nil {
+		return x.Leads
+	}
+	return nil
+}
+
+func (x *Hello) GetKeys() *KeyIds {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *Hello) GetAccess() *Access {
+	if x != nil {
+		return x.Access
+	}
+	return nil
+}
+
+func (x *Hello) GetFreesNames() bool {
+	if x != nil {
+		return x.FreesNames
+	}
+	return false
 }
 
 func (x *Hello) GetManyPartitions() bool {
@@ -321,20 +343,6 @@ func (x *Hello) GetPlaces() bool {
 	return false
 }
 
-func (x *Hello) GetLeads() *Leads {
-	if x != nil {
-		return x.Leads
-	}
-	return nil
-}
-
-func (x *Hello) GetKeys() *KeyIds {
-	if x != nil {
-		return x.Keys
-	}
-	return nil
-}
-
 func (x *Hello) GetOwners() bool {
 	if x != nil {
 		return x.Owners
@@ -347,13 +355,6 @@ func (x *Hello) GetRaised() bool {
 		return x.Raised
 	}
 	return false
-}
-
-func (x *Hello) GetAccess() *Access {
-	if x != nil {
-		return x.Access
-	}
-	return nil
 }
 
 // Access says which clients a server lets in, and does not reveal its files.
@@ -571,7 +572,6 @@ type Room struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Disk          Room_Disk              `protobuf:"varint,1,opt,name=disk,proto3,enum=commitlog.v1.Room_Disk" json:"disk,omitempty"`
 	NewPartitions uint32                 `protobuf:"varint,2,opt,name=new_partitions,json=newPartitions,proto3" json:"new_partitions,omitempty"` // that fit on the disk beside the reserve, up to the most that the sender can have
-	Descriptors   uint32                 `protobuf:"varint,3,opt,name=descriptors,proto3" json:"descriptors,omitempty"`                          // the limit of the process; 0: there is none
 	Trouble       string                 `protobuf:"bytes,4,opt,name=trouble,proto3" json:"trouble,omitempty"`                                   // why a partition is not open, or a write waits
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -617,13 +617,6 @@ func (x *Room) GetDisk() Room_Disk {
 func (x *Room) GetNewPartitions() uint32 {
 	if x != nil {
 		return x.NewPartitions
-	}
-	return 0
-}
-
-func (x *Room) GetDescriptors() uint32 {
-	if x != nil {
-		return x.Descriptors
 	}
 	return 0
 }
@@ -825,7 +818,7 @@ type PeerRequest_Backup struct {
 }
 
 type PeerRequest_Transaction struct {
-	Transaction *TransactionCall `protobuf:"bytes,8,opt,name=transaction,proto3,oneof"` // only with Roster.level 2
+	Transaction *TransactionCall `protobuf:"bytes,8,opt,name=transaction,proto3,oneof"`
 }
 
 func (*PeerRequest_Identify) isPeerRequest_Request() {}
@@ -1277,13 +1270,14 @@ func (x *Claim) GetGroups() []uint64 {
 
 // Identify asks a server who it is, before it is added. The request is empty.
 type Identify struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Peer          *v1.Peer               `protobuf:"bytes,1,opt,name=peer,proto3" json:"peer,omitempty"`
-	ClusterId     string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // empty if it waits to be added
-	Places        bool                   `protobuf:"varint,3,opt,name=places,proto3" json:"places,omitempty"`                       // see Hello
-	Keys          *KeyIds                `protobuf:"bytes,4,opt,name=keys,proto3" json:"keys,omitempty"`                            // see Hello
-	Owners        bool                   `protobuf:"varint,40,opt,name=owners,proto3" json:"owners,omitempty"`                      // see Hello
-	Access        *Access                `protobuf:"bytes,42,opt,name=access,proto3" json:"access,omitempty"`                       // see Hello
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Peer      *v1.Peer               `protobuf:"bytes,1,opt,name=peer,proto3" json:"peer,omitempty"`
+	ClusterId string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // empty if it waits to be added
+	Keys      *KeyIds                `protobuf:"bytes,4,opt,name=keys,proto3" json:"keys,omitempty"`
+	Access    *Access                `protobuf:"bytes,42,opt,name=access,proto3" json:"access,omitempty"` // see Hello
+	// Always true: see Hello.
+	Places        bool `protobuf:"varint,3,opt,name=places,proto3" json:"places,omitempty"`
+	Owners        bool `protobuf:"varint,40,opt,name=owners,proto3" json:"owners,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1332,13 +1326,6 @@ func (x *Identify) GetClusterId() string {
 	return ""
 }
 
-func (x *Identify) GetPlaces() bool {
-	if x != nil {
-		return x.Places
-	}
-	return false
-}
-
 func (x *Identify) GetKeys() *KeyIds {
 	if x != nil {
 		return x.Keys
@@ -1346,18 +1333,25 @@ func (x *Identify) GetKeys() *KeyIds {
 	return nil
 }
 
-func (x *Identify) GetOwners() bool {
-	if x != nil {
-		return x.Owners
-	}
-	return false
-}
-
 func (x *Identify) GetAccess() *Access {
 	if x != nil {
 		return x.Access
 	}
 	return nil
+}
+
+func (x *Identify) GetPlaces() bool {
+	if x != nil {
+		return x.Places
+	}
+	return false
+}
+
+func (x *Identify) GetOwners() bool {
+	if x != nil {
+		return x.Owners
+	}
+	return false
 }
 
 // Join asks a member with seeds to add the sender, which is empty.
@@ -1923,18 +1917,18 @@ const file_internal_gen_peerpb_peer_proto_rawDesc = "" +
 	"\x06behind\x18\v \x01(\bR\x06behind\x12(\n" +
 	"\x05moved\x18\x0f \x03(\v2\x12.commitlog.v1.PeerR\x05moved\x12&\n" +
 	"\x04room\x18\x10 \x01(\v2\x12.commitlog.v1.RoomR\x04room\x12\x18\n" +
-	"\aunheard\x18\x11 \x01(\bR\aunheard\x12\x1f\n" +
+	"\aunheard\x18\x11 \x01(\bR\aunheard\x12\x12\n" +
+	"\x04bond\x18\x15 \x01(\x06R\x04bond\x12)\n" +
+	"\x05leads\x18! \x01(\v2\x13.commitlog.v1.LeadsR\x05leads\x12(\n" +
+	"\x04keys\x18\" \x01(\v2\x14.commitlog.v1.KeyIdsR\x04keys\x12,\n" +
+	"\x06access\x18* \x01(\v2\x14.commitlog.v1.AccessR\x06access\x12\x1f\n" +
 	"\vfrees_names\x18\x14 \x01(\bR\n" +
-	"freesNames\x12\x12\n" +
-	"\x04bond\x18\x15 \x01(\x06R\x04bond\x12'\n" +
+	"freesNames\x12'\n" +
 	"\x0fmany_partitions\x18\x1e \x01(\bR\x0emanyPartitions\x12\x16\n" +
 	"\x06kafka4\x18\x1f \x01(\bR\x06kafka4\x12\x16\n" +
-	"\x06places\x18  \x01(\bR\x06places\x12)\n" +
-	"\x05leads\x18! \x01(\v2\x13.commitlog.v1.LeadsR\x05leads\x12(\n" +
-	"\x04keys\x18\" \x01(\v2\x14.commitlog.v1.KeyIdsR\x04keys\x12\x16\n" +
+	"\x06places\x18  \x01(\bR\x06places\x12\x16\n" +
 	"\x06owners\x18( \x01(\bR\x06owners\x12\x16\n" +
-	"\x06raised\x18) \x01(\bR\x06raised\x12,\n" +
-	"\x06access\x18* \x01(\v2\x14.commitlog.v1.AccessR\x06access\"\xc7\x01\n" +
+	"\x06raised\x18) \x01(\bR\x06raised\"\xc7\x01\n" +
 	"\x06Access\x12\x16\n" +
 	"\x06tokens\x18\x01 \x01(\x06R\x06tokens\x12\x1d\n" +
 	"\n" +
@@ -1953,16 +1947,15 @@ const file_internal_gen_peerpb_peer_proto_rawDesc = "" +
 	"\arelayed\x18\x05 \x03(\v2 .commitlog.v1.Leads.RelayedEntryR\arelayed\x1aO\n" +
 	"\fRelayedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12)\n" +
-	"\x05value\x18\x02 \x01(\v2\x13.commitlog.v1.LeadsR\x05value:\x028\x01\"\xbe\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x13.commitlog.v1.LeadsR\x05value:\x028\x01\"\xa2\x01\n" +
 	"\x04Room\x12+\n" +
 	"\x04disk\x18\x01 \x01(\x0e2\x17.commitlog.v1.Room.DiskR\x04disk\x12%\n" +
-	"\x0enew_partitions\x18\x02 \x01(\rR\rnewPartitions\x12 \n" +
-	"\vdescriptors\x18\x03 \x01(\rR\vdescriptors\x12\x18\n" +
+	"\x0enew_partitions\x18\x02 \x01(\rR\rnewPartitions\x12\x18\n" +
 	"\atrouble\x18\x04 \x01(\tR\atrouble\"&\n" +
 	"\x04Disk\x12\t\n" +
 	"\x05ROOMY\x10\x00\x12\t\n" +
 	"\x05SHORT\x10\x01\x12\b\n" +
-	"\x04FULL\x10\x02\"\xa9\x04\n" +
+	"\x04FULL\x10\x02J\x04\b\x03\x10\x04\"\xa9\x04\n" +
 	"\vPeerRequest\x12)\n" +
 	"\x05hello\x18\x01 \x01(\v2\x13.commitlog.v1.HelloR\x05hello\x124\n" +
 	"\bidentify\x18\x02 \x01(\v2\x16.commitlog.v1.IdentifyH\x00R\bidentify\x12.\n" +
@@ -2020,11 +2013,11 @@ const file_internal_gen_peerpb_peer_proto_rawDesc = "" +
 	"\bIdentify\x12&\n" +
 	"\x04peer\x18\x01 \x01(\v2\x12.commitlog.v1.PeerR\x04peer\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x16\n" +
-	"\x06places\x18\x03 \x01(\bR\x06places\x12(\n" +
-	"\x04keys\x18\x04 \x01(\v2\x14.commitlog.v1.KeyIdsR\x04keys\x12\x16\n" +
-	"\x06owners\x18( \x01(\bR\x06owners\x12,\n" +
-	"\x06access\x18* \x01(\v2\x14.commitlog.v1.AccessR\x06access\"\x06\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12(\n" +
+	"\x04keys\x18\x04 \x01(\v2\x14.commitlog.v1.KeyIdsR\x04keys\x12,\n" +
+	"\x06access\x18* \x01(\v2\x14.commitlog.v1.AccessR\x06access\x12\x16\n" +
+	"\x06places\x18\x03 \x01(\bR\x06places\x12\x16\n" +
+	"\x06owners\x18( \x01(\bR\x06owners\"\x06\n" +
 	"\x04Join\"\x9a\x02\n" +
 	"\x06Report\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.commitlog.v1.GroupReportR\x06groups\x12\x16\n" +

@@ -23,7 +23,7 @@ type epochOf struct {
 // CheckEpoch returns the leader epoch of a partition. It refuses a client that knows another one.
 func CheckEpoch(log *engine.Log, leader engine.Leader, known int32) (int32, error) {
 	epoch := log.LeaderEpoch(leader.Epoch)
-	if known == wire.NoEpoch || epoch == wire.NoEpoch || known == epoch {
+	if known == wire.NoEpoch || known == epoch {
 		return epoch, nil
 	}
 	code := kerr.FencedLeaderEpoch
@@ -43,9 +43,7 @@ func (l *Logs) EndOfEpoch(ctx context.Context, log *engine.Log, n, epoch int32) 
 	case err != nil || epoch == wire.NoEpoch:
 		return -1, err
 	case epoch > present: // a deposed leader must not answer that. It does know the ends of its own epochs
-		if err := p.ReadBarrier(ctx); err != nil || present != wire.NoEpoch {
-			return -1, cmp.Or(err, p.Leader().Err("log "+log.Name))
-		}
+		return -1, cmp.Or(p.ReadBarrier(ctx), p.Leader().Err("log "+log.Name))
 	case epoch == present:
 		return int64(bounds.HighWatermark), nil
 	}

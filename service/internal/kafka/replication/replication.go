@@ -25,8 +25,7 @@ type Spread struct {
 }
 
 // SpreadOf accepts any topic, and leaves its mistakes to the caller. A wish that the engine cannot meet gets all members.
-// That happens with too few voters, a learner in the assignment, more than engine.MaxReplicas, manual elections, or
-// members that are not upgraded.
+// That happens with too few voters, a learner in the assignment, more than engine.MaxReplicas, or manual elections.
 func SpreadOf(e *engine.Engine, topic kmsg.CreateTopicsRequestTopic) Spread {
 	var lists [][]int32
 	var sizes []int

@@ -59,8 +59,6 @@ func OfCoordinator(err error, req kmsg.Request) error {
 		return err
 	case reason.NotLeader, reason.Stopping:
 		return wire.As(kerr.NotCoordinator, err)
-	case reason.Unsupported: // clients report this error at once
-		return wire.As(kerr.TransactionalIDAuthorizationFailed, err)
 	case reason.TooLarge:
 		if req.Key() == kmsg.TxnOffsetCommit.Int16() {
 			return wire.As(kerr.InvalidCommitOffsetSize, err)

@@ -30,6 +30,6 @@
 //  4. Add its plans to plans.go, or stage its changes in queue.go.
 //  5. Add its limit to [Usage].
 //
-// An older member stops at a command that it does not know. So give the command a level in package rosters, and
-// call the engine's useLevel before you commit it.
+// An older member stops at a command that it does not know. So a new command needs a higher rosters.Level in the
+// roster, once all members have that level, and a new format of the directory.
 package catalog

@@ -4,13 +4,7 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/moves"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/producers"
-	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/takeovers"
 )
-
-// NeedsPlaces reports whether a version without Hello.places would misread the meta log.
-func (c *Catalog) NeedsPlaces() bool {
-	return c.Logs.EverPlaced() || c.Version >= takeovers.FirstVersion(1)
-}
 
 // Edit begins a command that changes placements or the roster. The editor lives only as long as the call of its plan.
 // usable reports whether a member answers, and has room.

@@ -148,6 +148,3 @@ func (s *State) Transactors() *transactors.Table { return s.subjects.transactors
 
 // Epochs returns the epochs of the named producers.
 func (s *State) Epochs() *producers.Epochs { return s.subjects.epochs }
-
-// AllowsOwners returns Roster.owners. It takes no lock.
-func (s *State) AllowsOwners() bool { return s.subjects.allowsOwners.Load() }

@@ -3,7 +3,6 @@ package catalog
 import (
 	"cmp"
 	"fmt"
-	"sync/atomic"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/consumers"
@@ -20,10 +19,9 @@ type subjects struct {
 	catalog Catalog
 
 	// Changes of these need that lock too, but reads do not. So appends do not wait for a plan.
-	groups       *consumers.Table
-	transactors  *transactors.Table
-	epochs       *producers.Epochs // catalog.Producers keeps them up to date
-	allowsOwners atomic.Bool       // Roster.owners
+	groups      *consumers.Table
+	transactors *transactors.Table
+	epochs      *producers.Epochs // catalog.Producers keeps them up to date
 }
 
 // Catalog is the part of the state that a [Plan] sees. Its messages are replaced, never changed.
@@ -91,9 +89,9 @@ func (s *subjects) apply(command *pb.Command) error {
 		s.catalog.Producers.Free(c.FreeNames.Names)
 
 	case *pb.Command_SetRoster:
-		s.setRoster(c.SetRoster)
+		s.catalog.Roster = c.SetRoster
 		s.transactors.FollowRoster(c.SetRoster.Incarnation)
-		if c.SetRoster.Places {
+		if c.SetRoster.Places { // the stored commands of the release 2797597 count on without a gap
 			s.catalog.Version = max(s.catalog.Version, takeovers.FirstVersion(c.SetRoster.Incarnation))
 		}
 
@@ -111,11 +109,6 @@ func (s *subjects) commitPending(t *pb.Transactor, pending *pb.PendingOffsets) {
 	s.groups.Apply(pending.Group, &pb.Command{Command: commit, TimeMs: t.UsedMs, Principal: t.Principal})
 }
 
-func (s *subjects) setRoster(r *pb.Roster) {
-	s.allowsOwners.Store(r.GetOwners())
-	s.catalog.Roster = r
-}
-
 func (s *subjects) save() *pb.MetaState {
 	snapshot := &pb.MetaState{Version: s.catalog.Version, Roster: s.catalog.Roster}
 	s.catalog.Logs.Save(snapshot)
@@ -127,7 +120,7 @@ func (s *subjects) save() *pb.MetaState {
 
 func (s *subjects) restore(snapshot *pb.MetaState) {
 	s.catalog.Version = snapshot.Version
-	s.setRoster(snapshot.Roster)
+	s.catalog.Roster = snapshot.Roster
 	s.catalog.Logs.Restore(snapshot)
 	s.catalog.Producers.Restore(snapshot)
 	s.groups.Restore(snapshot)

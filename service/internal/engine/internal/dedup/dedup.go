@@ -124,16 +124,6 @@ func (all Table) evict(n int) {
 	}
 }
 
-// HasOwners reports whether some producer has an owner.
-func (all Table) HasOwners() bool {
-	for key := range all {
-		if key.Owner != 0 {
-			return true
-		}
-	}
-	return false
-}
-
 // ForgetFrom forgets the batches with that offset or a higher one.
 func (all Table) ForgetFrom(offset uint64) {
 	for id, p := range all {

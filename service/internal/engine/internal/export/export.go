@@ -58,7 +58,6 @@ func Read(ctx context.Context, set *logset.Set, others Members, req *pb.ReadBack
 		}
 	}
 	c.Number++
-	c.Raised = c.Raised || id.IsRaised()
 	p := &piece{set: set, others: others, skip: req.Skip, cursor: c, room: size}
 	if t := id.Takeover; t.GetIncarnation() != c.Incarnation || t.GetBy() != c.TakenBy { // offsets may have other records now
 		c.Incarnation, c.TakenBy, c.Positions, c.Catalog = t.GetIncarnation(), t.GetBy(), nil, 0
@@ -78,7 +77,7 @@ func Read(ctx context.Context, set *logset.Set, others Members, req *pb.ReadBack
 	} else if set.Dir.Identity().Takeover != id.Takeover {
 		return nil, errTakeover
 	}
-	hasNews := p.data.Catalog != nil || len(p.data.Parts) > 0 || c.Raised != old.Raised
+	hasNews := p.data.Catalog != nil || len(p.data.Parts) > 0
 	if backup.IsPoint(old) && !hasNews && slices.EqualFunc(old.Positions, c.Positions, samePosition) {
 		return p.nothing(), nil
 	}

@@ -193,11 +193,7 @@ func (c *partitionCheck) replicaAdvice(problem string) string {
 	if c.slot.IsOnlyOn(c.directory.Identity().MemberID, c.directory.roster) {
 		return sentenceEnd.ReplaceAllString(c.store.OnlyCopyAdvice(c.Location, problem), ".\n$1") + "."
 	}
-	when := "If the others are a sound majority"
-	if r := c.directory.roster; r != nil && !r.Places {
-		when += ", and all members are upgraded"
-	}
 	return "Keep the files, and let the member run. Once it meets the damage, it stops only this partition.\n" +
-		when + ", it then copies the partition again by itself. If not, tidemark status says so, and these steps apply:\n" +
+		"If the others are a sound majority, it then copies the partition again by itself. If not, tidemark status says so, and these steps apply:\n" +
 		sentenceEnd.ReplaceAllString(c.store.CopyAdvice(c.Location, problem), ".\n$1") + "."
 }

@@ -102,10 +102,6 @@ func (l *Log) checkRecords(b entry.Batch) error {
 	case c.MaxExpandedRecordBytes != nil && b.MaxRecord > int(*c.MaxExpandedRecordBytes) && entry.KafkaCompression(b.Payload) != entry.None:
 		return reason.New(reason.Invalid, "log %s: a record of the batch expands to %d bytes, and max.decompressed.message.bytes is %d",
 			l.Name, b.MaxRecord, *c.MaxExpandedRecordBytes)
-	case max(b.Expanded, len(b.Payload)) > entry.MaxPayload:
-		if older := l.set.older(); older != "" {
-			return reason.New(reason.TooLarge, "log %s: the batch expands to more than %d bytes, and member %s %s", l.Name, entry.MaxPayload, older, upgradeIt)
-		}
 	}
 	return nil
 }
@@ -123,24 +119,6 @@ func (l *Log) checkTimes(b entry.Batch) error {
 		return reason.New(reason.Invalid, refusal, l.Name, b.MaxTime, ErrTimestamp, ahead, "ahead")
 	} else if behind < math.MaxInt64 && b.MinTime < now-behind {
 		return reason.New(reason.Invalid, refusal, l.Name, b.MinTime, ErrTimestamp, behind, "ago")
-	}
-	return nil
-}
-
-const upgradeIt = "has an older version, or has not answered: upgrade it, or start it"
-
-func (s *Set) older() string {
-	if s == nil || s.Older == nil {
-		return ""
-	}
-	return s.Older()
-}
-
-// CheckVersions refuses settings at which an older member would stop, or give wrong timestamps.
-func (s *Set) CheckVersions(c *pb.LogCommand) error {
-	if older := s.older(); older != "" && (c.Config.MaxRecordBytes > entry.MaxPayload || c.Config.GetAppendTime()) {
-		return reason.New(reason.Unsupported, "log %s cannot have records above %d bytes or the time of the append while member %s %s",
-			c.Log, entry.MaxPayload, older, upgradeIt)
 	}
 	return nil
 }

@@ -73,11 +73,7 @@ func (l *Log) ReplicasOf(n uint32) logs.Replicas {
 }
 
 // LeaderEpoch returns the epoch of Kafka's protocol for the Epoch of a leader, or the Term of an entry.
-// It is -1 while a member may have a version without epochs.
 func (l *Log) LeaderEpoch(term uint64) int32 {
-	if l.set.older() != "" {
-		return -1
-	}
 	return logs.LeaderEpoch(l.command, term)
 }
 
@@ -104,13 +100,8 @@ type Set struct {
 	Cleaner         *partition.Cleaner
 	CheckpointEvery int64 // bytes
 
-	// Older returns the name of a member that may lack Hello.kafka4, or "". It is nil on a single server.
-	Older func() string
-
 	// Elsewhere is NoteAppends for the partitions of the other members. It is nil on a single server.
 	Elsewhere func(last map[uint64]int64)
-
-	HasTenants atomic.Bool // see engine.ExpectTenants
 
 	logs     atomic.Pointer[index] // replaced, never changed
 	outlined outlined
@@ -155,11 +146,8 @@ func (s *Set) Env(admit func(string, int64, *pb.LogConfig) error) partition.Env 
 		CheckpointEvery: s.CheckpointEvery,
 		CheckEpoch:      s.Catalog.Epochs().Check,
 		Admit:           admit,
-		AllowsOwners:    s.allowsOwners,
 	}
 }
-
-func (s *Set) allowsOwners() bool { return s.Dir.Identity().MemberID == 0 || s.Catalog.AllowsOwners() }
 
 func (s *Set) Get(name string) (*Log, error) {
 	if log := s.byName()[name]; log != nil {

@@ -52,9 +52,7 @@ func resumeMember(dir *storage.Dir) error {
 	if err := dir.CheckNotDamaged(); err != nil {
 		return dir.AdviseMember(err)
 	}
-	nameErr := dir.CheckName()
-	syncErr := dir.SyncDir(dir.Path) // the last process may have replaced server.json, and died before that was durable
-	if err := cmp.Or(nameErr, syncErr); err != nil {
+	if err := dir.CheckName(); err != nil {
 		return err
 	}
 	return dir.AdviseMember(dir.OpenJournal())

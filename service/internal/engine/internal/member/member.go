@@ -56,7 +56,6 @@ type Member struct {
 	// Only Tick and its goroutines use these.
 	announcer     announcer
 	regainingRoom atomic.Bool
-	raisingLevel  atomic.Bool
 
 	// The lock is held while consumer groups change, and during Close.
 	gate.Mutex
@@ -85,7 +84,6 @@ func Open(set *logset.Set, o peers.Options, chunkSize int) (*Member, error) {
 
 	host := replica.NewHost(replica.Config{Options: o, Dir: dir, Catalog: set.Catalog, Env: set.Env(nil), ChunkSize: chunkSize})
 	m := assemble(host, set, dirLock)
-	set.Older = peers.Versions{Table: host.Peers}.Older
 	set.Elsewhere = m.Prober.NoteAppendsElsewhere
 
 	if dir.Identity().MemberID != 0 {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/replica"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
@@ -61,7 +60,6 @@ func (m *Member) Tick() {
 		if m.Peers.IsShort() || m.Dir.Space.Ballast.Missing() > 0 {
 			m.GoIfIdle(&m.regainingRoom, m.regainRoom)
 		}
-		m.raiseLevelIfDue()
 	}
 	m.Loop.Tick(policy)
 	m.announcer.tick(now)
@@ -79,15 +77,6 @@ func (m *Member) Tick() {
 func (m *Member) regainRoom() {
 	m.Dir.Space.GrowBallast()
 	m.SnapshotIfDue() // Maintain reports a lasting error
-}
-
-// raiseLevelIfDue makes older versions refuse the directory once the cluster uses a level. They would
-// start, and then stop at a command. After an error, a later tick tries again.
-func (m *Member) raiseLevelIfDue() {
-	roster, _ := m.Peers.Roster()
-	if roster.GetLevel() > m.Dir.Identity().Level {
-		m.GoIfIdle(&m.raisingLevel, func() { m.Dir.RaiseLevel(roster.Level, rosters.Level(roster.Level).String()) })
-	}
 }
 
 // announcer tells the other members and the logger which groups this member leads, whenever that has changed.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/tidemark/tidemark/service/internal/engine/internal/dedup"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/partition/committed"
 	"github.com/tidemark/tidemark/service/internal/entry"
 	"github.com/tidemark/tidemark/service/reason"
@@ -32,7 +31,9 @@ func (p *Log) Append(b entry.Batch, c Conditions) (Ticket, error) {
 		if err != nil {
 			return e, nil, err
 		}
-		e.Owner = p.ownerOf(c)
+		if c.Producer.ID != 0 {
+			e.Owner = c.Owner
+		}
 		repeated, err := p.admit(e, c, at)
 		if repeated != nil || err != nil {
 			return e, repeated, err
@@ -45,23 +46,10 @@ func (p *Log) Append(b entry.Batch, c Conditions) (Ticket, error) {
 	})
 }
 
-// ownerOf returns the owner for the entry of an append, or 0 while a member may be unable to read one.
-// A producer that has an owner keeps it, even at a new leader whose meta log lags.
-func (p *Log) ownerOf(c Conditions) uint64 {
-	if c.Owner == 0 || c.Producer.ID == 0 {
-		return 0
-	}
-	if p.env.AllowsOwners() || p.tracker.knowsProducer(dedup.Key{ID: c.Producer.ID, Owner: c.Owner}) {
-		return c.Owner
-	}
-	return 0
-}
-
 // admit decides whether batch e may follow position at. For a repeated batch it returns the ticket
 // of the original. It checks that first, because an error would tell the caller that the batch is not in the log.
 func (p *Log) admit(e entry.Entry, c Conditions, at committed.Position) (*ticket, error) {
 	if e.Producer.ID != 0 {
-		c.Owner = e.Owner // see ownerOf
 		original, proposal, outOfTurn := p.tracker.checkSequence(p.Name, c, e.Count)
 		if original != nil {
 			result := Result{Base: original.Base, Time: original.Time, Duplicate: true}

@@ -34,11 +34,6 @@ func (p *Log) checkpoint() error {
 	if err := p.committer.Sync(); err != nil {
 		return err
 	}
-	if s.Producers.HasOwners() {
-		if err := p.env.Dir.RaiseFormat("a producer has an owner, since its client has authenticated"); err != nil {
-			return err
-		}
-	}
 	s.Annex = nil
 	if p.env.Annex != nil {
 		s.Annex = p.env.Annex(s.LSN)

@@ -19,10 +19,9 @@ type Env struct {
 	Dir             *storage.Dir
 	CheckpointEvery int64 // bytes
 
-	AllowsOwners func() bool                                           // all members can read an entry with an owner
-	CheckEpoch   func(entry.Producer) error                            // refuses a producer that is fenced
-	Admit        func(where string, size int64, c *pb.LogConfig) error // books the bytes of an append
-	Annex        func(wal.LSN) []byte                                  // more fields for a checkpoint; may be nil
+	CheckEpoch func(entry.Producer) error                            // refuses a producer that is fenced
+	Admit      func(where string, size int64, c *pb.LogConfig) error // books the bytes of an append
+	Annex      func(wal.LSN) []byte                                  // more fields for a checkpoint; may be nil
 }
 
 // Log is an open partition without its way to commit: see [Committer].

@@ -11,8 +11,8 @@ import (
 func TestProposalsPassTheirProducerOnToItsOwner(t *testing.T) {
 	m := openOn(t, waltest.New(512))
 	owned := func(n int) Conditions { return Conditions{Producer: sequence(uint32(n)).Producer, Owner: 1} }
-	for n, allowed := range []bool{false, true, false, true} { // the third is at a leader that lags
-		m.env.AllowsOwners = func() bool { return allowed }
+	m.propose(sequence(0))
+	for n := 1; n < 4; n++ {
 		m.propose(owned(n))
 	}
 	for n := range 4 {

@@ -61,7 +61,6 @@ type Conditions struct {
 	Producer entry.Producer
 
 	// Owner, unless it is 0, keeps the producer apart from those of all other owners, whatever its id.
-	// A cluster needs ExpectTenants for that.
 	Owner uint64
 
 	// Expect is the offset that the first record must get. Earlier appends count even if they are not durable yet.

@@ -128,13 +128,6 @@ func (t *tracker) end() (at committed.Position, lead Leadership, closed error) {
 	return t.mu.proposals.end(&t.mu.committed), t.mu.lead, t.mu.closed
 }
 
-func (t *tracker) knowsProducer(key dedup.Key) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	_, known := t.mu.proposals.find(&t.mu.committed, key)
-	return known
-}
-
 // deliveryTime is how long Kafka's producer tries to deliver a batch by default.
 const deliveryTime = 2 * time.Minute
 

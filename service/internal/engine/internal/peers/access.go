@@ -16,7 +16,7 @@ import (
 // Access compares whom the members let in. Each member checks its own callers, and can serve all logs.
 // So the most open member decides how safe the cluster is.
 //
-// A member of an older version does not tell its access, and is left out.
+// A member of the release 1a442383 does not tell its access, and is left out.
 type Access struct{ *Table }
 
 func (t *Table) Access() Access { return Access{t} }

@@ -40,19 +40,19 @@ func (t *Table) helloFor(to *pb.Peer) *peerpb.Hello {
 	moved, half := t.mu.moved, t.Bonds.half(c)
 	unheard := !c.heardSince(t.mu.ticks - liveTicks)
 	if h := c.hello; h == nil || h.From != self || h.ToServerId != to.ServerId || h.Claims != t.claims() || h.Removed != c.gone || h.Behind != t.Behind() ||
-		h.Room != t.mu.room || h.Bond != half || h.Leads != t.mu.leads || h.Keys != t.mu.keys || h.Unheard != unheard || h.Raised != id.IsRaised() ||
+		h.Room != t.mu.room || h.Bond != half || h.Leads != t.mu.leads || h.Keys != t.mu.keys || h.Unheard != unheard ||
 		h.Access != t.mu.access || !slices.EqualFunc(h.Moved, moved, func(a, b *pb.Peer) bool { return proto.Equal(a, b) }) {
 		c.hello = &peerpb.Hello{
 			ClusterId: id.ClusterID, From: self, ToId: to.Id, ToServerId: to.ServerId, ToName: to.Name, Version: t.options.Version,
 			Takeover: id.Takeover, Manual: t.options.Manual, Claims: t.claims(), Removed: c.gone, Moved: moved, Behind: t.Behind(),
-			FreesNames: true, ManyPartitions: true, Kafka4: true, Places: true, Owners: true, Room: t.mu.room, Bond: half, Leads: t.mu.leads, Keys: t.mu.keys,
-			Unheard: unheard, Raised: id.IsRaised(), Access: t.mu.access,
+			Room: t.mu.room, Bond: half, Leads: t.mu.leads, Keys: t.mu.keys, Unheard: unheard, Access: t.mu.access,
+			FreesNames: true, ManyPartitions: true, Kafka4: true, Places: true, Owners: true, Raised: true,
 		}
 	}
 	return c.hello
 }
 
-// address returns a member and the hello for it. Both are nil if nothing may be sent.
+// address returns a member and the hello for it, which may be a greeting. Both are nil if nothing may be sent.
 func (t *Table) address(id uint64) (*pb.Peer, *peerpb.Hello) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -60,13 +60,18 @@ func (t *Table) address(id uint64) (*pb.Peer, *peerpb.Hello) {
 	if to == nil || t.mu.offline || t.life.Err() != nil {
 		return nil, nil
 	}
+	if t.mayBeTooOld(to) {
+		return to, t.greeting.Load()
+	}
 	return to, t.helloFor(to)
 }
 
 func (t *Table) Send(id uint64, messages []raft.Message) {
-	if to, hello := t.address(id); to != nil {
-		t.options.Network.Send(to, Packet{hello, messages})
+	to, hello := t.address(id)
+	if to == nil || isGreeting(hello) && len(messages) > 0 {
+		return
 	}
+	t.options.Network.Send(to, Packet{hello, messages})
 }
 
 // Call sends a request to another member.
@@ -74,6 +79,9 @@ func (t *Table) Call(ctx context.Context, id uint64, req *peerpb.PeerRequest) (*
 	to, hello := t.address(id)
 	if to == nil {
 		return nil, fmt.Errorf("member %d is unknown", id)
+	}
+	if isGreeting(hello) {
+		return nil, fmt.Errorf("member %s is too old, or has not answered since its upgrade", to.Name)
 	}
 	req.Hello = hello
 	return t.callServer(ctx, to, req)
@@ -150,8 +158,12 @@ var (
 func (t *Table) admit(h *peerpb.Hello) error {
 	id := t.dir.Identity()
 	switch from := h.GetFrom(); {
-	case from.GetId() == 0 || h.ToId == 0 || from.Id == h.ToId || h.ClusterId == "":
+	case from.GetId() == 0 || from.Id == h.ToId || h.ClusterId == "":
 		return errors.New("the hello lacks an id")
+	case from.Level < rosters.Level:
+		return rosters.TooOld(from.Name)
+	case isGreeting(h):
+		return t.admitGreeting(h)
 	case h.ToName == id.Name && id.MemberID == rosters.FounderID && h.ClusterId != id.ClusterID && len(t.mu.roster.GetMembers()) <= 1:
 		return errSecondCluster
 	case h.ToServerId != id.ServerID && h.ToName != id.Name:
@@ -185,6 +197,7 @@ func (t *Table) Admit(h *peerpb.Hello) error {
 func (t *Table) Receive(p Packet) error {
 	h := p.Hello
 	t.mu.Lock()
+	t.noteIfTooOld(h)
 	err, self := t.admit(h), t.Self()
 	var answer *peerpb.Hello
 	var leaves bool
@@ -195,7 +208,7 @@ func (t *Table) Receive(p Packet) error {
 	case err == ErrInvited: // a rejoin empties the meta log, and nobody fills that of a removed member
 		t.mu.inviter = h.From
 		leaves = h.Removed
-	case err == ErrFenced && len(p.Messages) == 0: // the roster may lack it, and then it gets no pings
+	case err == errGreeting, err == ErrFenced && len(p.Messages) == 0: // the roster may lack it, and then it gets no pings
 		answer = t.helloFor(h.From)
 	case err != errBusy && err != ErrFenced && t.mu.ticks >= c.quiet:
 		c.quiet = t.mu.ticks + warnTicks
@@ -223,6 +236,7 @@ func (t *Table) hear(c *contact, p Packet) {
 		t.mu.heardLead = nil
 	}
 	c.heard, c.heardAt, c.found = p.Hello, t.mu.ticks, nil
+	c.isTooOld = false
 	if slices.ContainsFunc(p.Messages, isHeartbeat) {
 		c.beatAt = t.mu.ticks
 	}

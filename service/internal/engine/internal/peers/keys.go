@@ -12,8 +12,6 @@ import (
 
 // Keys compares the keys of the members. Each member encrypts only its own disk, so a cluster runs
 // with any keys. But each member may serve a backup, and one key file must restore all of them.
-//
-// A member of an older version does not tell its keys, and is left out.
 type Keys struct{ *Table }
 
 func (t *Table) Keys() Keys { return Keys{t} }
@@ -62,8 +60,6 @@ func (t Keys) CheckNewcomer(who *peerpb.Identify) error {
 	name, ids := who.Peer.GetName(), who.Keys.GetIds()
 	switch {
 	case len(inUse) == 0 || who.ClusterId != "":
-	case who.Keys == nil:
-		t.dir.Logger.Warn("a new member has an older version, which does not tell its keys: check its --keys", "member", name)
 	case len(ids) == 0:
 		return reason.New(reason.Invalid, "the cluster encrypts its data, and %s has no keys: restart it with --keys and the key file of the members", name)
 	case !slices.ContainsFunc(inUse, func(id uint32) bool { return slices.Contains(ids, id) }):

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
 	"github.com/tidemark/tidemark/service/internal/gen/peerpb"
@@ -37,7 +38,7 @@ func (sent) Call(context.Context, *pb.Peer, *peerpb.PeerRequest) (*peerpb.PeerRe
 
 func listed(id uint64) *pb.Peer {
 	name := string(rune('a' + id - 1))
-	return &pb.Peer{Id: id, Name: name, ServerId: "data of " + name, PeerAddress: name}
+	return &pb.Peer{Id: id, Name: name, ServerId: "data of " + name, PeerAddress: name, Level: rosters.Level}
 }
 
 func newBench(t *testing.T, id uint64, o Options) *bench {
@@ -133,10 +134,9 @@ func TestAThirdMemberPassesOnANewAddress(t *testing.T) {
 
 func TestNewPartitionsMustFitTheWeakestMember(t *testing.T) {
 	b, c := newBench(t, 2, Options{}), &pb.LogCommand{Log: "x", Config: new(pb.LogConfig)}
-	require.NoError(t, b.hears(3, func(h *peerpb.Hello) { h.Room = &peerpb.Room{Descriptors: 1024, NewPartitions: 5} }))
-	require.NoError(t, b.CheckFit(c, 5, 5))
-	require.Equal(t, reason.NoSpace, reason.Of(b.CheckFit(c, 6, 6)))
-	require.ErrorContains(t, b.CheckFit(c, 1, 1000), "member c has file descriptors")
+	require.NoError(t, b.hears(3, func(h *peerpb.Hello) { h.Room = &peerpb.Room{NewPartitions: 5} }))
+	require.NoError(t, b.CheckFit(c, 5))
+	require.Equal(t, reason.NoSpace, reason.Of(b.CheckFit(c, 6)))
 }
 
 func TestMemberThatIsCatchingUpDismissesNoOther(t *testing.T) {
@@ -148,20 +148,4 @@ func TestMemberThatIsCatchingUpDismissesNoOther(t *testing.T) {
 	require.False(t, m.HasLeft(2, seated(1, 1, 2, 3)))
 	require.False(t, m.HasLeft(2, seated(1, 1)), "these are the seats of the founding")
 	require.False(t, m.HasLeft(2, seated(2, 1, 3)), "it leads, so these seats are old")
-}
-
-func TestManyPartitionsNeedAllMembersUpgraded(t *testing.T) {
-	b := newBench(t, 1, Options{})
-	log := &pb.LogCommand{Log: "a", Config: new(pb.LogConfig)}
-	other := newBench(t, 2, Options{})
-	other.Ping(nil)
-	require.NoError(t, b.Receive(other.sent["a"]))
-	require.NoError(t, b.CheckFit(log, 1, 1000))
-	require.ErrorContains(t, b.CheckFit(log, 1, 1001), "has not answered")
-	require.NoError(t, b.CheckFit(log, 1, 1002), "the silent member has agreed before")
-
-	require.NoError(t, b.hears(3, func(*peerpb.Hello) {}))
-	require.ErrorContains(t, b.CheckFit(log, 1, 1002), "older version")
-	require.NoError(t, b.hears(3, func(h *peerpb.Hello) { h.ManyPartitions = true }))
-	require.NoError(t, b.CheckFit(log, 1, 1001))
 }

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
-	"github.com/tidemark/tidemark/service/internal/descriptors"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
@@ -28,7 +27,6 @@ type outlook struct {
 	short, full string // if no majority has room, the voters that are short of space, or full
 	spareSelf   bool   // a majority has room without this member
 	tight       bool   // some live voter is short of space
-	older       string // see Versions.Older
 }
 
 // measureRoom notes the room of this member, and adds the room of all to the policy of a tick. The caller holds mu.
@@ -58,7 +56,6 @@ func (t *Table) measureRoom(p *raft.Policy, g storage.Gauge, known bool, trouble
 		}
 	}
 	v, ballast, self := t.judge(voters, p.Live), &t.dir.Space.Ballast, t.Self().Id
-	v.older = older(t)
 	t.outlook.Store(v)
 	for _, id := range p.Live {
 		if v.short == "" && t.roomOf(id).GetDisk() == peerpb.Room_FULL && (id != self || t.mu.fullFor >= handOverTicks) {
@@ -166,18 +163,14 @@ func (t *Table) Shortages() (warnings []string) {
 	return warnings
 }
 
-// CheckFit refuses the added partitions of log c, unless each member has the descriptors for total
-// partitions, and each live one has the space. Only older versions tell a limit on descriptors. A member that is down counts with the limit that it has told last.
-func (t *Table) CheckFit(c *pb.LogCommand, added, total int) error {
+// CheckFit refuses the added partitions of log c, unless each live member has the space.
+func (t *Table) CheckFit(c *pb.LogCommand, added int) error {
 	if added == 0 {
 		return nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if err := checkVersions(t, c.Log, total-added, total); err != nil {
-		return err
-	}
-	weakest, limit, live, gets := "", 0, t.live(), map[uint64]int{}
+	live, gets := t.live(), map[uint64]int{}
 	for n := max(int(c.Config.Partitions)-added, 0); n < len(c.Placements); n++ {
 		for _, id := range c.Placements[n].Replicas {
 			gets[id]++
@@ -192,18 +185,11 @@ func (t *Table) CheckFit(c *pb.LogCommand, added, total int) error {
 		if room == nil || p.Role == pb.Peer_REMOVED || p.Id == t.Self().Id || added == 0 {
 			continue
 		}
-		if n := int(room.Descriptors); n != 0 && (limit == 0 || n < limit) {
-			weakest, limit = p.Name, n
-		}
 		short := int(room.NewPartitions) < added && !c.Config.IgnoreReserve
 		if (short || room.Disk == peerpb.Room_FULL) && slices.Contains(live, p.Id) {
 			noSpace = reason.New(reason.NoSpace, "log %s: the disk of member %s has room for %d more partitions, want %d; %s",
 				c.Log, p.Name, room.NewPartitions, added, storage.RoomAdvice)
 		}
-	}
-	if fit := descriptors.Partitions(limit); limit != 0 && total > fit {
-		return reason.New(reason.TooLarge, "log %s: all logs would have %d partitions, and member %s has file descriptors for %d; upgrade it",
-			c.Log, total, weakest, fit).WithExpected(uint64(fit), uint64(total))
 	}
 	return noSpace
 }

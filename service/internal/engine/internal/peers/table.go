@@ -75,9 +75,10 @@ type Table struct {
 	life     context.Context // it sends and admits nothing after this
 	deliver  func([]raft.Message)
 	self     atomic.Pointer[pb.Peer]
-	outlook  atomic.Pointer[outlook]   // of the last tick
-	caughtUp atomic.Pointer[time.Time] // nil until the first time
-	guarded  atomic.Pointer[string]    // see Access.Guarded; Access.refresh stores it
+	greeting atomic.Pointer[peerpb.Hello] // see levels.go
+	outlook  atomic.Pointer[outlook]      // of the last tick
+	caughtUp atomic.Pointer[time.Time]    // nil until the first time
+	guarded  atomic.Pointer[string]       // see Access.Guarded; Access.refresh stores it
 
 	// mu is never held during I/O. Only deliver and the start of a search take another lock under it.
 	mu struct {
@@ -85,7 +86,7 @@ type Table struct {
 		ticks     int
 		roster    *pb.Roster    // copied from the catalog
 		meta      *pb.Roster    // its rosters.MetaRoster
-		rotation  []uint64      // and its rosters.Rotation
+		rotation  []uint64      // and its rosters.Eligible
 		moved     []*pb.Peer    // as of the last tick
 		leads     *peerpb.Leads // of this member
 		heardLead chan struct{} // is closed when those of another one change; may be nil
@@ -128,6 +129,9 @@ type contact struct {
 	beatAt  int           // the last tick in which it has led this member in some group, or followed it
 
 	silences uint64 // each has ended a bond
+
+	isTooOld  bool // its last hello had too low a level
+	refusedAt int  // the tick of that hello
 
 	// See noteAddress.
 	found    *pb.Peer    // where it is said to be, after its last hello; may be nil
@@ -196,7 +200,7 @@ func (t *Table) SetRoster(r *pb.Roster) {
 			t.contact(was.Id).former = was.PeerAddress
 		}
 	}
-	t.mu.roster, t.mu.meta, t.mu.rotation = r, rosters.MetaRoster(r), rosters.Rotation(r)
+	t.mu.roster, t.mu.meta, t.mu.rotation = r, rosters.MetaRoster(r), rosters.Eligible(r)
 }
 
 // Roster returns the last roster. It reports whether that is of this incarnation, and in use.
@@ -388,9 +392,10 @@ func (t *Table) Prune(r *pb.Roster) {
 func (t *Table) ReadSelf() {
 	o, id := t.options, t.dir.Identity()
 	t.self.Store(&pb.Peer{
-		Id: id.MemberID, Name: id.Name, ServerId: id.ServerID, Rack: o.Rack, Level: uint32(rosters.OwnLevel),
+		Id: id.MemberID, Name: id.Name, ServerId: id.ServerID, Rack: o.Rack, Level: rosters.Level,
 		PeerAddress: o.PeerAddress, ClientAddress: o.ClientAddress, KafkaAddress: o.KafkaAddress,
 	})
+	t.greeting.Store(&peerpb.Hello{ClusterId: id.ClusterID, From: t.Self()})
 }
 
 // BeginClaim makes this member claim the lead until end is called. The members that it reaches may then hold elections.

@@ -12,7 +12,7 @@ import (
 // ReportTimeout is how long a member waits for another one to describe itself.
 const ReportTimeout = time.Second
 
-// Histories is what another member says about its committed entries. An older release says nothing.
+// Histories is what another member says about its committed entries.
 type Histories struct {
 	From     *pb.Peer
 	Groups   map[uint64]*peerpb.GroupHistory // by id

@@ -15,7 +15,8 @@ const epochsPerRestore = 100_000
 // settleCatalog makes the catalog that of a new single server.
 func (r *restoring) settleCatalog() {
 	s, ids := r.catalog, map[string]uint64{}
-	s.Roster, s.Version, s.Placed = nil, 0, false
+	s.Roster = nil
+	s.Version = 0
 	for _, c := range s.Logs {
 		ends := make([]uint64, c.Config.Partitions)
 		for n := range ends {

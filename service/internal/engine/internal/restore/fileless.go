@@ -4,12 +4,6 @@ import "github.com/tidemark/tidemark/service/internal/engine/internal/storag
 
 // This file leaves the empty partitions of wide logs without files, so that a restore fits on a disk like that of its source.
 
-// isSourceRaised reports whether the backup proves that its server had the format for partitions without files. Otherwise
-// all partitions get files, and the releases that could open the source can open its copy too.
-func (r *restoring) isSourceRaised() bool {
-	return r.point.Raised || r.catalog.Transactors != nil || r.catalog.Roster.GetLevel() > 0
-}
-
 // staysFileless reports whether the partition needs no files so far.
 func (t *target) staysFileless() bool { return t.mayBeFileless && t.wal == nil && t.next == 0 }
 

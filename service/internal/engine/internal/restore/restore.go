@@ -17,7 +17,6 @@ import (
 	"github.com/tidemark/tidemark/service/internal/backup"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/logs"
-	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/transactors"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
@@ -150,11 +149,6 @@ func (r *restoring) write(ctx context.Context, point *backup.Point) (err error) 
 			return fmt.Errorf("%w; with --no-size-limit, the restore needs no compaction", err)
 		}
 	}
-	if r.catalog.Transactors != nil {
-		if err := r.dir.RaiseLevel(uint32(rosters.Transactions), rosters.Transactions.String()); err != nil {
-			return storage.Translate(r.Dir, err)
-		}
-	}
 	payload, err := catalog.Encode(&pb.Command{Command: &pb.Command_Snapshot{Snapshot: r.catalog}})
 	if err == nil {
 		header := entry.Header{Kind: entry.KindCommand, Term: partition.LocalTerm, Time: time.Now().UnixMilli()}
@@ -192,7 +186,7 @@ func (r *restoring) addTargets(c *pb.LogCommand, positions map[backup.Partition]
 	for n := range c.Config.Partitions {
 		if key := (backup.Partition{Log: c.LogId, N: n}); r.targets[key] == nil {
 			r.targets[key] = newTarget(r.dir, &r.writes, c, n, positions[key], r.decided)
-			r.targets[key].mayBeFileless = r.isSourceRaised() && r.dir.IsWorthFileless(int(c.Config.Partitions))
+			r.targets[key].mayBeFileless = r.dir.IsWorthFileless(int(c.Config.Partitions))
 		}
 	}
 }

@@ -59,9 +59,11 @@ type Dir struct {
 	lobby     chan struct{}
 
 	disk     *Disk            // has no fields set in memory
-	journal  *journal.Journal // nil in memory, and before OpenJournal
+	journal  *journal.Journal // nil in memory, before OpenJournal, and while the disk is too full to make one
 	identity atomic.Pointer[Identity]
 	saving   gate.Mutex // is held while server.json changes
+
+	identityName string // identityFile or migratingFile. It changes only until OpenJournal has returned
 
 	restoring    bool // BeginRestore has marked it
 	mayHaveLinks bool // it is on the file system of the operating system
@@ -69,7 +71,7 @@ type Dir struct {
 
 // New changes no file. Call Claim or ReadIdentity next.
 func New(o Options) *Dir {
-	d := &Dir{store: memory{}, Options: o, disk: new(Disk), saving: gate.New()}
+	d := &Dir{store: memory{}, Options: o, disk: new(Disk), saving: gate.New(), identityName: identityFile}
 	if o.Memory <= 0 {
 		d.disk = cmp.Or(o.Disk, osDisk())
 		d.store = d.disk

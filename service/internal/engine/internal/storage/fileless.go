@@ -110,7 +110,7 @@ func (f *Fileless) Flaw(n, partitions int, at Location) *FilelessFlaw {
 	if err := f.load(); err != nil {
 		return nil
 	}
-	mayBeMissing := f.sound == 0 && partitions > MostMadeAtOnce && f.dir.Identity().IsRaised()
+	mayBeMissing := f.sound == 0 && partitions > MostMadeAtOnce
 	switch {
 	case f.sound == 1 && n == 0:
 		return oneDamagedCopy(f.path())
@@ -166,9 +166,6 @@ func (f *Fileless) Add(partitions []int) error {
 
 // makeFilelessDir makes the directory of a log with fileless partitions, durably.
 func (d *Dir) makeFilelessDir(logID uint64) error {
-	if err := d.RaiseFormat(fmt.Sprintf("the log with the id %d has empty partitions without files", logID)); err != nil {
-		return err
-	}
 	if err := d.disk.Files.MkdirAll(d.LogDir(logID), dirPerm); err != nil {
 		return err
 	}

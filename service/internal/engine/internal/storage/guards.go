@@ -52,7 +52,7 @@ func (d *Dir) RememberGuards(a *peerpb.Access) {
 		return
 	}
 	id.Guards = GuardsOf(a)
-	if err := d.Space.Ballast.Lend(ForMaintenance, func() error { return d.writeIdentity(id, "") }); err != nil {
+	if err := d.Space.Ballast.Lend(ForMaintenance, func() error { return d.writeIdentity(id) }); err != nil {
 		d.Logger.Warn("cannot note how this member checks its callers; the next start tries again", "error", err)
 	}
 }

@@ -22,12 +22,11 @@ import (
 )
 
 const (
-	// The formats of the data directory. A journal adds withJournal to each, and RaiseFormat then adds withOwners.
-	singleFormat = 1
-	memberFormat = 2
-	withJournal  = 2
-	withOwners   = 2
-	newestFormat = memberFormat + withJournal + withOwners
+	// The formats of the data directory. The odd ones are those of a single server. See migrate.go for the older ones.
+	firstFormat      = 1
+	firstWithJournal = 3
+	singleFormat     = 5
+	memberFormat     = 6
 
 	identityFile = "server.json"
 	metaDir      = "meta"
@@ -43,7 +42,6 @@ type Identity struct {
 	Format   int    `json:"format"`
 	ServerID string `json:"server_id"`       // random
 	Name     string `json:"name,omitempty"`  // see Options.Name
-	Level    uint32 `json:"level,omitempty"` // see RaiseLevel
 	Guards   Guards `json:"guards,omitzero"` // see RememberGuards
 
 	// Only a member of a cluster has these.
@@ -55,10 +53,7 @@ type Identity struct {
 }
 
 // HasJournal reports whether the directory is whole only with its journal.
-func (id Identity) HasJournal() bool { return id.Format > memberFormat }
-
-// IsRaised reports whether the directory has the format of RaiseFormat.
-func (id Identity) IsRaised() bool { return id.Format > memberFormat+withJournal }
+func (id Identity) HasJournal() bool { return id.Format >= firstWithJournal }
 
 var ErrMember = errors.New("belongs to a member of a cluster")
 
@@ -69,79 +64,29 @@ func NeedsCluster(dir string) error {
 // Identity returns the content of server.json, as it was last read or written. Do not change it.
 func (d *Dir) Identity() *Identity { return d.identity.Load() }
 
-// SaveIdentity replaces server.json, durably. It sets the format, keeps the guards, and never lowers the level.
+// SaveIdentity replaces server.json, durably. It sets the format, and keeps the guards.
 func (d *Dir) SaveIdentity(id Identity) error {
 	d.saving.Lock()
 	defer d.saving.Unlock()
-	if id.Format = singleFormat; id.MemberID != 0 {
-		id.Format = memberFormat
+	id.Format = singleFormat
+	if d.journal == nil { // the migration waits for space
+		id.Format = firstFormat
 	}
-	if d.journal != nil {
-		id.Format += withJournal
+	if id.MemberID != 0 {
+		id.Format++
 	}
-	id.Level = max(id.Level, d.Identity().Level)
 	id.Guards = d.Identity().Guards
-	if d.journal != nil && (d.Identity().IsRaised() || id.Level > 0) {
-		id.Format += withOwners
-	}
-	cause := "the directory has got a journal"
-	if id.MemberID != d.Identity().MemberID {
-		cause = "the server has become a member of a cluster"
-	}
-	return d.writeIdentity(id, cause)
+	return d.writeIdentity(id)
 }
 
-// RaiseFormat comes before a checkpoint gets producers with owners, and before a partition is fileless. An older
-// version would mix up those producers, and take that partition for lost. The cause is for the server's log.
-func (d *Dir) RaiseFormat(cause string) error {
-	d.saving.Lock()
-	defer d.saving.Unlock()
-	id := *d.Identity()
-	if id.IsRaised() || !id.HasJournal() {
-		return nil
-	}
-	id.Format += withOwners
-	return d.writeIdentity(id, cause)
-}
-
-// RaiseLevel notes, durably, that the meta log may have the commands of a level of package rosters. It also raises
-// the format, since an older version would stop at them. A directory without a journal gets that format with its migration.
-func (d *Dir) RaiseLevel(level uint32, feature string) error {
-	if d.Identity().Level >= level {
-		return nil
-	}
-	d.saving.Lock()
-	defer d.saving.Unlock()
-	id := *d.Identity()
-	id.Level = max(id.Level, level)
-	if id.HasJournal() && !id.IsRaised() {
-		id.Format += withOwners
-	}
-	return d.Space.Ballast.Lend(ForMaintenance, func() error { return d.writeIdentity(id, "the first use of "+feature) })
-}
-
-// writeIdentity replaces server.json. If that raises the format, it logs the cause. Requires saving.
-func (d *Dir) writeIdentity(id Identity, cause string) error {
+// writeIdentity replaces server.json. Requires saving.
+func (d *Dir) writeIdentity(id Identity) error {
 	data, _ := json.Marshal(id) // it has only numbers and strings
-	if err := d.Replace(filepath.Join(d.Path, identityFile), append(data, '\n')); err != nil {
+	if err := d.Replace(filepath.Join(d.Path, d.identityName), append(data, '\n')); err != nil {
 		return err
 	}
-	old := d.identity.Swap(&id)
-	if old.Format != 0 && id.Format > old.Format {
-		d.Logger.Info(describeRise(*old, id), "from", old.Format, "to", id.Format, "cause", cause)
-	}
+	d.identity.Store(&id)
 	return nil
-}
-
-// describeRise says what a new format means for the way back.
-func describeRise(old, id Identity) string {
-	switch {
-	case id.HasJournal() && !old.HasJournal():
-		return "migrated the data directory; older versions no longer open it"
-	case id.IsRaised() && !old.IsRaised():
-		return "raised the format of the data directory; older versions than 227d60c6 no longer open it"
-	}
-	return "raised the format of the data directory; a single server no longer opens it"
 }
 
 // CheckName refuses a directory that was used under another name.
@@ -161,7 +106,7 @@ func (d *Dir) MissingIdentity() error {
 // promotion. But a single server needs only its id, which the meta log has too.
 func (d *Dir) lostIdentity(cause error) error {
 	if id := d.idInMetaLog(); id != "" {
-		data, _ := json.Marshal(Identity{Format: singleFormat + withJournal + withOwners, ServerID: id}) // it has only numbers and strings
+		data, _ := json.Marshal(Identity{Format: singleFormat, ServerID: id}) // it has only numbers and strings
 		return reason.New(reason.Corrupt, "%w. That loses no record. Stop the server, and run: echo %s > %s\nThen start the server",
 			cause, human.ShellWord(string(data)), human.ShellWord(filepath.Join(d.Path, identityFile)))
 	}
@@ -189,8 +134,8 @@ func (d *Dir) idInMetaLog() string {
 
 // ReadIdentity reads server.json. If there is none, the error is fs.ErrNotExist.
 func (d *Dir) ReadIdentity() (id Identity, err error) {
-	path := filepath.Join(d.Path, identityFile)
-	data, err := d.Read(path)
+	name, data, err := d.readIdentityFile()
+	path := filepath.Join(d.Path, name)
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		err = cmp.Or(d.checkNotRestoring(), err)
 	}
@@ -199,13 +144,14 @@ func (d *Dir) ReadIdentity() (id Identity, err error) {
 	}
 	err = json.Unmarshal(data, &id)
 	switch {
-	case id.Format > newestFormat:
-		return id, reason.New(reason.Unsupported, "%s has format %d, and this version reads format %d: use a newer tidemark", path, id.Format, newestFormat)
+	case id.Format > memberFormat:
+		return id, reason.New(reason.Unsupported, "%s has format %d, and this version reads format %d: use a newer tidemark", path, id.Format, memberFormat)
 	case err != nil:
 		return id, d.lostIdentity(fmt.Errorf("%s is damaged: %w", path, err))
-	case id.Format < singleFormat || id.ServerID == "" || (id.Format%withJournal == 0) != (id.ClusterID != "" && id.MemberID != 0):
+	case id.Format < firstFormat || id.ServerID == "" || (id.Format%2 == 0) != (id.ClusterID != "" && id.MemberID != 0):
 		return id, d.lostIdentity(fmt.Errorf("%s lacks its format or an id", path))
 	}
+	d.identityName = name
 	d.identity.Store(&id)
 	return id, nil
 }

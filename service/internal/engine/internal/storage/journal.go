@@ -15,31 +15,28 @@ const JournalName = "the journal"
 // OpenJournal locks the directory, and replays its journal. The meta log and the partitions then
 // share their syncs. Call it after ReadIdentity, and before any log is opened.
 //
-// It migrates a directory of an older format. If the disk is too full for that, the directory
-// keeps its format, and each log syncs for itself.
+// It also migrates a directory of an older format: see migrate.go.
 func (d *Dir) OpenJournal() error {
 	id := *d.Identity()
-	switch {
-	case d.Memory > 0 || d.journal != nil:
+	if d.Memory > 0 || d.journal != nil {
 		return nil
-	case id.Format == 0:
+	}
+	if id.Format == 0 {
 		return d.openJournal(false)
-	case id.HasJournal():
-		// The last process may have replaced server.json, and died before that was durable.
-		if err := d.SyncDir(d.Path); err != nil {
+	}
+	// The last process may have replaced or renamed server.json, and died before that was durable.
+	if err := d.SyncDir(d.Path); err != nil {
+		return err
+	}
+	if id.HasJournal() {
+		if err := d.Space.Ballast.Lend(ForMetaLog, func() error { return d.openJournal(true) }); err != nil {
 			return err
 		}
-		return d.Space.Ballast.Lend(ForMetaLog, func() error { return d.openJournal(true) })
 	}
-	err := d.migrate(id)
-	if ReasonOf(err) != reason.NoSpace {
-		return err
-	} else if now, _ := d.ReadIdentity(); now.Format != id.Format { // server.json is replaced, but not durably
-		return err
+	if id.Format < singleFormat {
+		return d.migrate(id)
 	}
-	d.Logger.Warn("the disk is too full to migrate the data directory; the next start tries again", "error", err)
-	err, d.journal = d.Close(), nil
-	return err
+	return d.renameIdentity(identityFile)
 }
 
 // Outside is a directory on the operating system that a server may be changing. Its logs have the
@@ -59,21 +56,6 @@ func Inspect(base wal.FS, path, name string, codec *wal.Codec) Outside {
 }
 
 func (o Outside) Close() error { return o.Outside.Close() }
-
-// migrate adds the journal. The other files stay as they are.
-func (d *Dir) migrate(id Identity) error {
-	// An older version locks only the meta log. A member that rejoins may have none.
-	lock, err := d.disk.Files.Lock(filepath.Join(d.Meta().WALDir, "LOCK"))
-	if err == nil {
-		defer lock.Close()
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return d.orInUse(err)
-	}
-	if err := d.openJournal(false); err != nil {
-		return err
-	}
-	return d.SaveIdentity(id) // the commit point
-}
 
 func (d *Dir) openJournal(mustExist bool) (err error) {
 	if !mustExist {

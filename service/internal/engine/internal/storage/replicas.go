@@ -21,7 +21,7 @@ type filelessWatcher interface {
 func (d *Dir) IsWorthFileless(n int) bool {
 	w, isWatched := d.disk.Files.(filelessWatcher)
 	isWanted := n > MostMadeAtOnce || isWatched && w.WantsFileless()
-	return isWanted && d.journal != nil // it needs a disk, and the newest format
+	return isWanted && d.journal != nil // it needs a disk, and the lock of the journal
 }
 
 // openReplica opens a raft group with or without files.

@@ -49,7 +49,7 @@ func (f *voteFile) decodeBoth(data []byte) (states map[int][]byte, sound int) {
 // VotesFlaw returns the damage that concerns a replica in a log of so many partitions, or nil.
 // The first replica in a vote file stands for all of it.
 func (p Location) VotesFlaw(d *Dir, partitions int) *FilelessFlaw {
-	if !p.mayBeFileless() || !d.Identity().IsRaised() {
+	if !p.mayBeFileless() {
 		return nil
 	}
 	f, place := d.votesOf(p.logID, p.copy.Partition)

@@ -27,9 +27,8 @@ type Config struct {
 	Logs  *logset.Set
 	Queue *catalog.Queue
 
-	Leader   func() partition.Leader     // of the meta log
-	Confirm  func(context.Context) error // returns once the catalog has all that was committed before the call
-	UseLevel func() error                // see rosters.Transactions
+	Leader  func() partition.Leader     // of the meta log
+	Confirm func(context.Context) error // returns once the catalog has all that was committed before the call
 
 	// Call asks another member, whose coordinator gets it in [Answer].
 	Call func(ctx context.Context, member uint64, call *peerpb.TransactionCall) (*peerpb.TransactionAnswer, error)
@@ -61,9 +60,6 @@ func New(life context.Context, config Config) *Coordinator {
 func (c *Coordinator) Init(ctx context.Context, s transactors.Start) (next transactors.Producer, err error) {
 	s.Principal = catalog.StoredPrincipal(s.Principal)
 	if err := cmp.Or(transactors.CheckStart(s), c.checkLeads()); err != nil {
-		return next, err
-	}
-	if err := c.config.UseLevel(); err != nil {
 		return next, err
 	}
 	c.config.Logs.Dir.Space.KeepRoomForAborts()

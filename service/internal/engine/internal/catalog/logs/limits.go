@@ -12,7 +12,6 @@ import (
 const (
 	DefaultPartitionLimit = 10_000
 	MaxPartitionLimit     = 1 << 16 // the id of a raft group has 16 bits for the partition
-	OldPartitionLimit     = 1000    // of a member without Hello.many_partitions. It stops at a wider log
 )
 
 // MaxBytes is the limit for all logs in a snapshot.

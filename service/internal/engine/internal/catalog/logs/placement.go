@@ -79,7 +79,7 @@ func (s Slot) Replicas(r *pb.Roster) Replicas {
 	}
 	if !all.Placed {
 		first := 0
-		if rotation := rosters.Rotation(r); len(rotation) > 0 {
+		if rotation := rosters.Eligible(r); len(rotation) > 0 {
 			first = slices.Index(had, rotation[s.TurnIn(rotation)])
 		}
 		all.Members = slices.Concat(had[first:], had[:first])

@@ -94,6 +94,6 @@ func (s Slot) Target() raft.Target {
 	return raft.Target{Placement: s.Placement(), Turn: turn + uint64(s.N)}
 }
 
-// TurnIn returns the index of the preferred leader in a [rosters.Rotation], which must not be empty.
+// TurnIn returns the index of the preferred leader in a [rosters.Eligible], which must not be empty.
 // It applies to a partition on all members.
 func (s Slot) TurnIn(rotation []uint64) int { return int(s.Target().Turn % uint64(len(rotation))) }

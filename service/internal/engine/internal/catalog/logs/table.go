@@ -19,10 +19,9 @@ import (
 // view stays as it was, and costs no copy. A deletion does not free its id, so a new log cannot meet the files of a
 // deleted one. A takeover may lose a log, and give its id to another: see [UUID].
 type Table struct {
-	byName     map[string]*pb.LogCommand
-	byID       []*pb.LogCommand // the same logs, sorted
-	nextID     uint64
-	everPlaced bool // see EverPlaced
+	byName map[string]*pb.LogCommand
+	byID   []*pb.LogCommand // the same logs, sorted
+	nextID uint64
 
 	partitions tally
 	size       tally // bytes: see sizeOf
@@ -54,9 +53,6 @@ func (t *Table) View(version uint64) View {
 	return View{Logs: slices.Clip(t.byID), NextLogID: t.nextID, Version: version}
 }
 
-// EverPlaced reports whether any command has had a placement.
-func (t *Table) EverPlaced() bool { return t.everPlaced }
-
 // Partitions returns the number of partitions of all logs.
 func (t *Table) Partitions() int { return t.partitions.total }
 
@@ -87,9 +83,6 @@ func (t *Table) Set(c *pb.LogCommand) {
 	t.byName[c.Log] = c
 	t.partitions.add(c.Principal, partitionsOf(c))
 	t.size.add(c.Principal, sizeOf(c))
-	if len(c.Placements) > 0 {
-		t.everPlaced = true
-	}
 }
 
 // Delete drops the log with that name, if there is one.
@@ -115,21 +108,18 @@ func (t *Table) SetPlacements(changes []*pb.Placements_Change) {
 			t.size.add(log.Principal, sizeOf(log)-sizeOf(before[i]))
 		}
 	}
-	t.everPlaced = true
 }
 
 // Save adds the logs to a snapshot.
 func (t *Table) Save(snapshot *pb.MetaState) {
 	snapshot.Logs = slices.Clone(t.byID)
 	snapshot.NextLogId = t.nextID
-	snapshot.Placed = t.everPlaced
 }
 
 // Restore replaces the logs by those of a snapshot.
 func (t *Table) Restore(snapshot *pb.MetaState) {
 	*t = *NewTable()
 	t.nextID = max(snapshot.NextLogId, 1)
-	t.everPlaced = snapshot.Placed
 	byID := func(a, b *pb.LogCommand) int { return cmp.Compare(a.LogId, b.LogId) }
 	for _, log := range slices.SortedFunc(slices.Values(snapshot.Logs), byID) {
 		t.Set(log)

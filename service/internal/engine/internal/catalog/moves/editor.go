@@ -51,7 +51,7 @@ func (e *Editor) Command() *pb.Command {
 		c.Roster = e.Roster
 	}
 	if len(c.Changes) == 0 {
-		return setRoster // older members know that command
+		return setRoster
 	}
 	return &pb.Command{Command: &pb.Command_SetPlacements{SetPlacements: c}}
 }

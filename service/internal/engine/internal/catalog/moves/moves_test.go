@@ -24,7 +24,7 @@ type cluster struct {
 }
 
 func newCluster() *cluster {
-	k := &cluster{table: logs.NewTable(), roster: &pb.Roster{Places: true}, version: 6}
+	k := &cluster{table: logs.NewTable(), roster: new(pb.Roster), version: 6}
 	for id := uint64(a); id <= d; id++ {
 		k.roster.Members = append(k.roster.Members, &pb.Peer{Id: id, Role: pb.Peer_VOTER})
 	}

@@ -30,7 +30,7 @@ func (e *Editor) PlaceLog(c *pb.LogCommand, voters []uint64, assigned [][]uint64
 	}
 	eligible := rosters.Eligible(e.Roster)
 	canPlan := factor > 0 && factor <= len(eligible)
-	if !e.Roster.Places || assigned == nil && !canPlan {
+	if assigned == nil && !canPlan {
 		return nil
 	}
 
@@ -143,7 +143,7 @@ func (e *Editor) storePlacements(c *pb.LogCommand, firstNew int) {
 
 // chooseTurn returns the Founding.turn with which the partitions from first to end prefer the members that lead least.
 func (e *Editor) chooseTurn(first, end int) *uint32 {
-	rotation := rosters.Rotation(e.Roster)
+	rotation := rosters.Eligible(e.Roster)
 	if len(rotation) == 0 || first == end {
 		return nil
 	}

@@ -47,7 +47,7 @@ func (e *Editor) inputFor(adjust adjustment) plannerInput {
 		partitions: make([]placement.Partition, 0, e.table.Partitions()),
 		slots:      make([]logs.Slot, 0, e.table.Partitions()),
 	}
-	rotation := rosters.Rotation(e.Roster)
+	rotation := rosters.Eligible(e.Roster)
 	leads := map[uint64]int{} // by member: the partitions on all members that prefer it
 	highestFactor := 0        // of the partitions that lack replicas
 

@@ -13,11 +13,8 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// The limits for voters and learners together.
-const (
-	MaxMembers    = 100
-	OldMaxMembers = 15 // without Roster.places
-)
+// MaxMembers is the limit for voters and learners together.
+const MaxMembers = 100
 
 var memberName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,252}$`)
 
@@ -41,8 +38,6 @@ func Check(r *pb.Roster) error {
 		return reason.New(reason.Invalid, "the cluster would have no voter")
 	case len(r.Members)-count[pb.Peer_REMOVED] > MaxMembers:
 		return reason.New(reason.TooLarge, "a cluster has at most %d members", MaxMembers)
-	case len(r.Members)-count[pb.Peer_REMOVED] > OldMaxMembers && !r.Places:
-		return reason.New(reason.TooLarge, "a cluster has at most %d members until all of them are upgraded", OldMaxMembers)
 	case r.Members[len(r.Members)-1].Id > raft.MaxMemberID:
 		return reason.New(reason.TooLarge, "the cluster has used all %d ids of members", raft.MaxMemberID)
 	}
@@ -75,9 +70,6 @@ func AddMember(r *pb.Roster, req *pb.AddMemberRequest, newcomer *peerpb.Identify
 	case !listed && req.Replace:
 		return false, noSuchMember
 	}
-	if err := checkLevel(r, p); err != nil {
-		return false, err
-	}
 	p.Id = r.Members[len(r.Members)-1].Id + 1
 	p.Role = pb.Peer_VOTER
 	if req.Learner || req.Replace && old.Role == pb.Peer_LEARNER {
@@ -95,19 +87,16 @@ func AddMember(r *pb.Roster, req *pb.AddMemberRequest, newcomer *peerpb.Identify
 
 // Amendment returns the command that brings a roster up to date, or nil if there is nothing to do. A roster needs
 // one after a takeover, and after the member self has founded the cluster, or has got new addresses, another rack
-// or another level.
-//
-// used is the level that self has used. New members get the commands from a founder's time as a single server,
-// so the first roster has that level.
-func Amendment(old *pb.Roster, self *pb.Peer, takeover *pb.Takeover, used Level) *pb.Command {
+// or another level. A roster that an older release has stored needs one too.
+func Amendment(old *pb.Roster, self *pb.Peer, takeover *pb.Takeover) *pb.Command {
 	listed := PeerByID(old, self.Id)
 	switch {
 	case old.GetIncarnation() < takeover.GetIncarnation():
 		return NextVersion(afterTakeover(old, takeover))
 	case old == nil:
-		return NextVersion(&pb.Roster{
-			Members: []*pb.Peer{self}, Promoted: self.Id, Kafka4: true, Places: true, Level: uint32(used),
-		})
+		return NextVersion(Upgrade(&pb.Roster{Members: []*pb.Peer{self}, Promoted: self.Id}))
+	case !isUpgraded(old):
+		return NextVersion(Upgrade(old))
 	case listed != nil && listed.ServerId == self.ServerId && (!sameLocation(listed, self) || listed.Level != self.Level):
 		r := proto.CloneOf(old)
 		p := PeerByID(r, self.Id)
@@ -121,14 +110,6 @@ func Amendment(old *pb.Roster, self *pb.Peer, takeover *pb.Takeover, used Level)
 	return nil
 }
 
-// Upgrade returns the command that allows placed partitions. All members must have Hello.places.
-func Upgrade(old *pb.Roster) *pb.Command {
-	r := proto.CloneOf(old)
-	r.Kafka4 = true
-	r.Places = true
-	return NextVersion(r)
-}
-
 func sameLocation(a, b *pb.Peer) bool {
 	return a.PeerAddress == b.PeerAddress && a.ClientAddress == b.ClientAddress && a.KafkaAddress == b.KafkaAddress &&
 		a.Rack == b.Rack
@@ -136,8 +117,7 @@ func sameLocation(a, b *pb.Peer) bool {
 
 // afterTakeover returns the roster in which all other members are learners.
 func afterTakeover(old *pb.Roster, t *pb.Takeover) *pb.Roster {
-	r := new(pb.Roster)
-	proto.Merge(r, old)
+	r := Upgrade(old)
 	for _, p := range r.Members {
 		if p.Id == t.By {
 			p.Role = pb.Peer_VOTER
@@ -148,8 +128,6 @@ func afterTakeover(old *pb.Roster, t *pb.Takeover) *pb.Roster {
 	}
 	r.Promoted = t.By
 	r.Incarnation = t.Incarnation
-	if r.Places {
-		r.Version = max(r.Version, takeovers.FirstVersion(t.Incarnation))
-	}
+	r.Version = max(r.Version, takeovers.FirstVersion(t.Incarnation))
 	return r
 }

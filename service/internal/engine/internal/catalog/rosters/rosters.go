@@ -77,14 +77,9 @@ func IDs(r *pb.Roster, match func(*pb.Peer) bool) (ids []uint64) {
 // Voters returns the ids of the members that vote.
 func Voters(r *pb.Roster) []uint64 { return IDs(r, isVoter) }
 
-// Eligible returns the ids of the members that may get replicas of placed partitions.
+// Eligible returns the ids of the members that may get replicas of placed partitions. They also take turns as the
+// preferred leaders of the partitions on all members.
 func Eligible(r *pb.Roster) []uint64 { return IDs(r, IsEligible) }
-
-// Rotation returns the eligible members, which take turns as the preferred leaders of the partitions on all members.
-// There are none until all members are upgraded.
-func Rotation(r *pb.Roster) []uint64 {
-	return IDs(r, func(m *pb.Peer) bool { return r.Places && IsEligible(m) })
-}
 
 // Names joins the names of some members, for a message.
 func Names(r *pb.Roster, ids []uint64) string {

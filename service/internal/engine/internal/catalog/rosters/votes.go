@@ -19,10 +19,7 @@ const maxMetaVoters = 5
 // three racks or more, there are so few that no rack has half of the votes.
 func MetaVoters(r *pb.Roster) []uint64 {
 	voters := Voters(r)
-	if !r.GetPlaces() {
-		return voters
-	}
-	if i := slices.Index(voters, r.Promoted); i > 0 {
+	if i := slices.Index(voters, r.GetPromoted()); i > 0 {
 		voters = slices.Concat(voters[i:i+1], voters[:i], voters[i+1:])
 	}
 	inRack := map[string]int{}
@@ -46,7 +43,7 @@ func MetaVoters(r *pb.Roster) []uint64 {
 func MetaRoster(r *pb.Roster) *pb.Roster {
 	voters := MetaVoters(r)
 	learns := func(m *pb.Peer) bool { return IsEmptying(m) || isVoter(m) && !slices.Contains(voters, m.Id) }
-	if !r.GetPlaces() || !slices.ContainsFunc(r.Members, learns) {
+	if !slices.ContainsFunc(r.GetMembers(), learns) {
 		return r
 	}
 	r = proto.CloneOf(r)

@@ -61,7 +61,6 @@ func (l *Leadership) TransferLeadership(ctx context.Context, name string) error 
 	defer cancel()
 	err = l.host.Await(ctx, func() bool {
 		l.prober.Claim(ctx, probe.GroupsByMember{to.Id: nil})
-		l.host.Loop.Transfer(to.Id) // an older version knows no claim
 		return l.leadsAll(to.Id, nil)
 	})
 	if err != nil && err != storage.ErrStopping {

@@ -33,6 +33,9 @@ func (m *Membership) AddMember(ctx context.Context, req *pb.AddMemberRequest) er
 	if err != nil {
 		return err
 	}
+	if newcomer.Peer.Level < rosters.Level {
+		return rosters.TooOld(req.Id)
+	}
 	if !req.Replace {
 		isMember := m.host.Peers.Recognize(newcomer)
 		if isMember && m.host.Coordinator().Peer == nil { // the roster gets its address once there is a leader
@@ -50,11 +53,6 @@ func (m *Membership) AddMember(ctx context.Context, req *pb.AddMemberRequest) er
 		if !added {
 			return err
 		}
-		if roster.Owners && !newcomer.Owners {
-			return reason.New(reason.Unsupported,
-				"the server has an older version, which cannot read the producers of this cluster: upgrade it")
-		}
-		roster.Places = roster.Places && newcomer.Places
 		return m.decider.CheckRoster(roster)
 	})
 }

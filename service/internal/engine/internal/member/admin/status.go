@@ -48,7 +48,7 @@ func (r *Reporter) Describe(ctx context.Context, status *pb.Status) {
 	status.Moves = mover.Count(o.view)
 	status.MetaVoters = uint32(len(rosters.MetaVoters(o.roster)))
 	status.Leaderless = o.partitionsLed[0]
-	status.Warnings = r.Host.Peers.Shortages()
+	status.Warnings = append(r.Host.Peers.LevelWarnings(), r.Host.Peers.Shortages()...)
 	for _, listed := range o.roster.GetMembers() {
 		o.addMember(status, listed)
 	}

@@ -20,22 +20,20 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/moves"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/member/probe"
-	"github.com/tidemark/tidemark/service/internal/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/replica"
 )
 
 // Decider commits changes of the catalog. Its methods are safe for concurrent use.
 type Decider struct {
-	host     *replica.Host
-	set      *logset.Set
-	prober   *probe.Prober
-	versions peers.Versions
+	host   *replica.Host
+	set    *logset.Set
+	prober *probe.Prober
 
 	amending atomic.Bool // the goroutine of AmendIfDue runs
 }
 
 func New(host *replica.Host, set *logset.Set, prober *probe.Prober) *Decider {
-	return &Decider{host: host, set: set, prober: prober, versions: peers.Versions{Table: host.Peers}}
+	return &Decider{host: host, set: set, prober: prober}
 }
 
 // Decide is Commit for a caller without a context.
@@ -89,15 +87,11 @@ func (d *Decider) commit(ctx context.Context, census moves.Census, plan catalog.
 	}
 }
 
-// planForCluster runs a plan, which may be one that a single server uses too. It refuses a command
-// that an older member could not read, and gives the partitions of a log their members.
+// planForCluster runs a plan, which may be one that a single server uses too. It gives the partitions of a log their members.
 func (d *Decider) planForCluster(
 	c *catalog.Catalog, plan catalog.Plan, meta *replica.Meta, census moves.Census,
 ) (*pb.Command, error) {
 	command, err := plan(c)
-	if command.GetFreeNames() != nil {
-		return command, d.versions.CheckAllFreeNames(c.Roster)
-	}
 	if log := catalog.ChangedLog(command); log != nil && err == nil {
 		err = d.place(c, log, meta.Group.State().Seats, census)
 	}

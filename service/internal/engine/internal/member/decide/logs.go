@@ -101,12 +101,9 @@ func (d *Decider) censusFor(name string, config *pb.LogConfig) (moves.Census, er
 }
 
 // MayPlace returns nil if a partition may be on only some members.
-func (d *Decider) MayPlace(roster *pb.Roster) error {
+func (d *Decider) MayPlace() error {
 	if d.host.Options.Manual {
 		return errManual
-	}
-	if !roster.GetPlaces() {
-		return reason.New(reason.Unsupported, "all members have all partitions until all of them are upgraded, and have answered")
 	}
 	return nil
 }
@@ -127,10 +124,10 @@ func (d *Decider) place(c *catalog.Catalog, log *pb.LogCommand, metaGroup *pb.Se
 	hasDefault := d.host.Options.ReplicationFactor > 0 && !d.host.Options.Manual
 	switch {
 	case assigned != nil || hasNewFactor:
-		if err := d.MayPlace(c.Roster); err != nil {
+		if err := d.MayPlace(); err != nil {
 			return err
 		}
-		if voters := len(rosters.Rotation(c.Roster)); int(factor) > voters {
+		if voters := len(rosters.Eligible(c.Roster)); int(factor) > voters {
 			return reason.New(reason.Invalid,
 				"log %s: replication_factor is %d, and the cluster has %d voters that take partitions", log.Log, factor, voters)
 		}
@@ -138,20 +135,17 @@ func (d *Decider) place(c *catalog.Catalog, log *pb.LogCommand, metaGroup *pb.Se
 		log.Config.ReplicationFactor = new(uint32(d.host.Options.ReplicationFactor))
 	}
 
-	added, total := c.Logs.Growth(log)
+	added, _ := c.Logs.Growth(log)
 	e := d.Editor(c, census)
 	if err := e.PlaceLog(log, d.firstVoters(c.Roster, metaGroup), assigned); err != nil {
 		return err
 	}
-	if d.host.Dir.IsWorthFileless(int(added)) && d.versions.AllHaveOwners(c.Roster) {
-		for _, founding := range log.Foundings[have:] {
-			founding.Fileless = true
-		}
+	if d.host.Dir.IsWorthFileless(int(added)) {
 		if err := d.checkRoomToMove(log, have); err != nil {
 			return err
 		}
 	}
-	return cmp.Or(d.set.CheckVersions(log), c.Logs.CheckSize(log), d.host.Peers.CheckFit(log, int(added), int(total)))
+	return cmp.Or(c.Logs.CheckSize(log), d.host.Peers.CheckFit(log, int(added)))
 }
 
 // firstVoters returns the first voters of a new partition on all members. They are the roster's voters that already

@@ -20,10 +20,6 @@ func (d *Decider) ChangeRoster(ctx context.Context, change func(*pb.Roster) erro
 		if err := d.editRoster(e, change); err != nil {
 			return nil, err
 		}
-		if !e.Roster.Places && c.Roster.Places && c.NeedsPlaces() {
-			return nil, reason.New(reason.Unsupported,
-				"the server has an older version, which cannot read the placements of this cluster: upgrade it")
-		}
 		return e.Command(), nil
 	})
 	return err
@@ -64,7 +60,7 @@ func (d *Decider) CheckRoster(roster *pb.Roster) error {
 		return reason.New(reason.Invalid,
 			"%s is meant to lead, so it must vote: first run tidemark promote for another member", promoted.Name)
 	}
-	if roster.Places && len(rosters.Rotation(roster)) == 0 {
+	if len(rosters.Eligible(roster)) == 0 {
 		return reason.New(reason.Invalid, "all other voters are drained, so none could take a partition: "+
 			"first add a member, or run tidemark rebalance --cancel")
 	}
@@ -87,7 +83,7 @@ func (d *Decider) editRoster(e *moves.Editor, change func(*pb.Roster) error) err
 			e.Vacate(after.Id, voterNamed(e.Roster, after.Name)) // a replacement has the same name
 		}
 	}
-	if len(rosters.Rotation(e.Roster)) > len(rosters.Rotation(old)) {
+	if len(rosters.Eligible(e.Roster)) > len(rosters.Eligible(old)) {
 		e.Refill()
 	}
 	d.host.Peers.Prune(e.Roster)

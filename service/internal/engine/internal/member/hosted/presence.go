@@ -18,8 +18,7 @@ import (
 //     and entry, before the answer: see raft.Fileless. That holds for a learner as it does for a first voter.
 //   - From then on it must exist. A replica with neither a state nor files is lost, and never empty.
 //
-// The replica of a move or a repair always gets files. It has a generation, and a vote file has no place for
-// one. The release 227d60c6 would take such a replica for lost.
+// The replica of a move or a repair always gets files. It has a generation, and a vote file has no place for one.
 
 // presencesOfNew returns the presence of each new replica, by its group.
 func (g *Groups) presencesOfNew(slots []logs.Slot) (map[uint64]replica.Presence, error) {
@@ -27,10 +26,6 @@ func (g *Groups) presencesOfNew(slots []logs.Slot) (map[uint64]replica.Presence,
 	for _, s := range slots {
 		counts[s.Log.LogId]++
 	}
-	// A member raises its format only together with the others. So one that catches up with a log
-	// from the middle of an upgrade can still go back, as they can.
-	isRaised := g.host.Dir.Identity().IsRaised() || g.host.Peers.OthersAreRaised()
-
 	presences := make(map[uint64]replica.Presence, len(slots))
 	for _, s := range slots {
 		presence := replica.MayCreate
@@ -39,7 +34,7 @@ func (g *Groups) presencesOfNew(slots []logs.Slot) (map[uint64]replica.Presence,
 		case raft.GenerationOf(g.assignedID(s)) != 0:
 		case g.isInherited(s):
 			presence, err = g.presenceOfInherited(s)
-		case (isRaised || s.Founding().Fileless) && g.host.Dir.IsWorthFileless(counts[s.Log.LogId]):
+		case g.host.Dir.IsWorthFileless(counts[s.Log.LogId]):
 			presence = replica.MayBeFileless
 		}
 		if err != nil {

@@ -72,9 +72,6 @@ func (g *Groups) mayTakeOver(known *pb.Takeover) error {
 		return storage.ErrStopping
 	case shortage != nil: // the records of the closed replicas would count as lost
 		return reason.New(reason.Conflict, "%s cannot be promoted by force while %w", self.Name, shortage)
-	case !roster.GetPlaces() && len(g.host.Damages.All()) > 0: // an older member would drop its copies of those
-		return reason.New(reason.Conflict,
-			"%s has damaged partitions, and not all members are upgraded: repair them, or promote another member", self.Name)
 	case g.host.Dir.Identity().Takeover != known || rosters.PeerByID(roster, self.Id) == nil:
 		// This member may have rejoined, with an empty meta log.
 		return reason.New(reason.Conflict, "%s has just learned of another forced promotion: see tidemark status", self.Name)

@@ -41,7 +41,7 @@ func (p *Planner) listOutcome(ctx context.Context, outcome decide.Outcome) *pb.M
 
 // list describes the moves in a view. It asks the members for the sizes of their copies.
 func (p *Planner) list(ctx context.Context, view logs.View, roster *pb.Roster) *pb.MoveList {
-	list := &pb.MoveList{BytesPerSecond: cmp.Or(roster.GetMoveRate(), moves.DefaultRate), ChecksRoom: true}
+	list := &pb.MoveList{BytesPerSecond: cmp.Or(roster.GetMoveRate(), moves.DefaultRate)}
 	census := p.prober.Census(ctx, view, logs.Slot.Moves)
 	for s, obstacle := range census.Moves(view, roster) {
 		replicas := s.Replicas(roster)

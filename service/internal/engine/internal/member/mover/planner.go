@@ -47,8 +47,7 @@ func NewPlanner(host *replica.Host, prober *probe.Prober, decider *decide.Decide
 
 // MayPlace returns nil if a partition may be on only some members.
 func (p *Planner) MayPlace() error {
-	roster, _ := p.host.Peers.Roster()
-	return p.decider.MayPlace(roster)
+	return p.decider.MayPlace()
 }
 
 // Rebalance evens out the members, drains one, sets the rate of moves, or previews a removal.
@@ -64,7 +63,7 @@ func (p *Planner) Rebalance(ctx context.Context, req *pb.RebalanceRequest) (*pb.
 	var reordered int
 	var shortOfSpace []string
 	edit := func(e *moves.Editor) error {
-		if err := p.decider.MayPlace(e.Roster); err != nil {
+		if err := p.decider.MayPlace(); err != nil {
 			return err
 		}
 		e.Roster.MoveRate = cmp.Or(req.BytesPerSecond, e.Roster.MoveRate)
@@ -94,7 +93,7 @@ func (p *Planner) Rebalance(ctx context.Context, req *pb.RebalanceRequest) (*pb.
 
 	list := p.listOutcome(ctx, outcome)
 	list.Reordered = uint32(reordered)
-	for _, id := range rosters.Rotation(outcome.Roster) {
+	for _, id := range rosters.Eligible(outcome.Roster) {
 		if _, answered := census.Spare[id]; !answered && !req.RateOnly {
 			name := rosters.PeerByID(outcome.Roster, id).Name
 			list.Notices = append(list.Notices, name+" has not answered, so the plan may leave it out, or wait for it")
@@ -126,7 +125,7 @@ func drain(e *moves.Editor, name string) error {
 		return err
 	}
 	member.Draining = true
-	if len(rosters.Rotation(e.Roster)) == 0 {
+	if len(rosters.Eligible(e.Roster)) == 0 {
 		return reason.New(reason.Invalid, "%s is the last voter that takes partitions: add a member first", name)
 	}
 	stuck := e.Vacate(member.Id, 0)
@@ -159,7 +158,7 @@ func (p *Planner) Assign(ctx context.Context, all []Assignment) ([]error, error)
 		for i, a := range all {
 			results[i] = assign(e, a)
 		}
-		return p.decider.MayPlace(e.Roster)
+		return p.decider.MayPlace()
 	})
 	return results, err
 }

@@ -51,9 +51,6 @@ func (r *Repairer) Tick(now int) {
 
 // attempt renews the damaged replicas that are ready for it. It leaves all others, and each failure, to the next attempt.
 func (r *Repairer) attempt() {
-	if !r.allUpgraded() {
-		return
-	}
 	turns := moves.MaxCopies - r.countCopying()
 	view := r.host.Catalog.View()
 	isDamaged := func(s logs.Slot) bool { return r.host.Damages.Of(s.Group()) != nil }
@@ -134,7 +131,7 @@ func (r *Repairer) InProgress() bool {
 	if r.countCopying() > 0 {
 		return true
 	}
-	return r.allUpgraded() && slices.ContainsFunc(r.host.Damages.All(), r.willBeRenewed)
+	return slices.ContainsFunc(r.host.Damages.All(), r.willBeRenewed)
 }
 
 func (r *Repairer) willBeRenewed(d *replica.Damage) bool {
@@ -156,10 +153,4 @@ func (r *Repairer) countCopying() (n int) {
 		}
 	}
 	return n
-}
-
-// allUpgraded reports whether all members can read the command of renew.
-func (r *Repairer) allUpgraded() bool {
-	roster, _ := r.host.Peers.Roster()
-	return roster.GetPlaces()
 }

@@ -35,8 +35,6 @@ func (r *Repairer) advice(d *replica.Damage, s logs.Slot, roster *pb.Roster) str
 	case r.host.AnnouncedLeader(s).Leader == 0:
 		return fmt.Sprintf("The others (%s) are no sound majority, so it keeps the files. ", r.namesOfOthers(s, roster)) +
 			r.host.Dir.CopyAdvice(d.At, reason.InfoOf(d.Cause).Message)
-	case !roster.GetPlaces():
-		return "It copies the partition again once all members are upgraded"
 	case lacking > 0:
 		return fmt.Sprintf("The new copy waits for %v. Free space, or delete the damaged files in %s: the others are a majority",
 			moves.NeedsRoom(r.host.Dir.Name, lacking), d.At.Dir)
