@@ -23,7 +23,6 @@ type clusterFlags struct {
 	Bootstrap     bool   `group:"Cluster" env:"TIDEMARK_BOOTSTRAP" help:"Found a cluster with this server and its logs. Set it on one server, for one start. The others wait for \"tidemark members add\", and so do the clients of an empty founder."`
 	Seeds         string `group:"Cluster" env:"TIDEMARK_SEEDS" placeholder:"NAME=HOST:PORT,..." help:"Found or join a cluster without a command. Give all servers the same three or more peer addresses. An empty server then adds itself, or replaces the member of its name."`
 	Elect         string `group:"Cluster" env:"TIDEMARK_ELECT" default:"raft" enum:"raft,manual" help:"With raft, the members elect the leaders. With manual, you choose them with \"tidemark promote\". Set it on all members alike."`
-	SkipScan      bool   `group:"Cluster" env:"TIDEMARK_SKIP_SCAN" help:"Do not read the records of an older version or a single server at the first start. Members that all do so cannot compare those records."`
 	PeerCert      string `group:"Cluster" env:"TIDEMARK_PEER_CERT" placeholder:"FILE" predictor:"file" help:"Use TLS between the members. The certificate must have --name as a DNS name."`
 	PeerKey       string `group:"Cluster" env:"TIDEMARK_PEER_KEY" placeholder:"FILE" predictor:"file" help:"The key of that certificate."`
 	PeerCA        string `group:"Cluster" env:"TIDEMARK_PEER_CA" placeholder:"FILE" predictor:"file" help:"The CAs of the members' certificates. None of them may be in --client-ca."`
@@ -97,7 +96,7 @@ func (f *serveFlags) addCluster(s *settings) (err error) {
 	}
 	s.peers = p
 	s.engine.Cluster = &engine.Cluster{
-		Version: version(), Bootstrap: f.Bootstrap, Manual: f.Elect == "manual", SkipScan: f.SkipScan,
+		Version: version(), Bootstrap: f.Bootstrap, Manual: f.Elect == "manual",
 		Rack: f.Rack, ReplicationFactor: int(f.ReplicationFactor),
 	}
 	if f.ScrubRate != nil {

@@ -32,8 +32,6 @@ type serveFlags struct {
 	LogFormat  string `env:"TIDEMARK_LOG_FORMAT" default:"text" enum:"text,json" help:"The format of the lines on stderr: ${enum}."`
 	MetricsPer string `env:"TIDEMARK_METRICS_PER" default:"partition" enum:"partition,log,server" help:"Give each partition its own 50 series in /metrics, or merge them: ${enum}. A merged label has the value *. With server, the deletion of a log lowers the counters, which Prometheus takes for a restart."`
 
-	IntegerEventIDs bool `name:"integer-event-ids" env:"TIDEMARK_INTEGER_EVENT_IDS" help:"Make the id of a server-sent event a bare offset, for clients that parse it as an integer. Such an id does not name its log."`
-
 	KafkaListen    string `group:"Kafka" env:"TIDEMARK_KAFKA_LISTEN" placeholder:"ADDRESS" help:"The address for Kafka clients, or off. The default is 127.0.0.1:9092, or any free port if --listen has port 0. It is off for a member whose peers are beyond loopback."`
 	KafkaAdvertise string `group:"Kafka" env:"TIDEMARK_KAFKA_ADVERTISE" mayBeEmpty:"" placeholder:"HOST:PORT" help:"The address that Kafka clients use after their first request. Set it if a port is forwarded. By default, each client gets the address that it has connected to."`
 	NumPartitions  uint32 `group:"Kafka" env:"TIDEMARK_NUM_PARTITIONS" default:"1" placeholder:"N" help:"The number of partitions of a topic whose Kafka client names none, as with --auto-create. This is Kafka's num.partitions. The default is 1."`
@@ -123,7 +121,7 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 		server: server.Config{
 			AutoCreate: *cmp.Or(f.AutoCreate, &loopback),
 			Reflection: f.Reflection, Insecure: f.Insecure, Version: version(), Logger: logger, KafkaAdvertise: f.KafkaAdvertise,
-			Metrics: metricsDetails[f.MetricsPer], NumPartitions: int(f.NumPartitions), IntegerEventIDs: f.IntegerEventIDs,
+			Metrics: metricsDetails[f.MetricsPer], NumPartitions: int(f.NumPartitions),
 			ConsumerSession: f.ConsumerSession, AllowAnonymous: f.AllowAnonymous, KafkaAllowAnonymous: f.KafkaAllowAnonymous,
 			Limits: server.Limits{
 				Connections: int(f.MaxConnections), Calls: int(f.MaxCalls),

@@ -34,7 +34,7 @@ func (l *ledger) excuses(invariant string) bool {
 	return l.rolledBack && slices.Contains([]string{"stale read", "stale refusal", "two leaders", "forgotten producer"}, name)
 }
 
-// planRollback lets only trims remove records. SkipScan matters for those of a single server.
+// planRollback lets only trims remove records.
 func planRollback(s *sim) {
 	s.planScene()
 	p := &s.plan

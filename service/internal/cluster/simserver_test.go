@@ -151,7 +151,7 @@ func (p *process) options() engine.Options {
 	if !p.alone {
 		options.Cluster = &engine.Cluster{
 			Network: p, PeerAddress: p.address, ClientAddress: p.name, Stepped: true,
-			Bootstrap: p.bootstrap, Manual: s.plan.manual || p.manual, SkipScan: s.oneIn(2),
+			Bootstrap: p.bootstrap, Manual: s.plan.manual || p.manual,
 		}
 		if s.plan.shifts {
 			options.Cluster.Rack = p.rack

@@ -31,10 +31,6 @@ type Cluster struct {
 	// Manual turns elections off: see [Engine.Promote]. Set it on all members alike.
 	Manual bool
 
-	// Open reads all entries of a partition that an older version or a single server has closed last.
-	// With SkipScan it does not. Members that all use it cannot compare those entries.
-	SkipScan bool
-
 	// Stepped is for simulations. The engine then does no work by itself. The caller calls
 	// [Engine.Step], [Engine.Tick] and [Engine.Maintain].
 	Stepped bool

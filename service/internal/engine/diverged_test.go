@@ -162,22 +162,21 @@ func TestMemberStopsThePartitionWhoseCommittedRecordsTheLeaderLacks(t *testing.T
 	}
 }
 
-// skipScan lets a stopped member start as after an upgrade with SkipScan: its checkpoint has no history.
-func (n *node) skipScan() {
+// dropHistory gives a stopped member the checkpoint of the release 2797597, which has no history.
+func (n *node) dropHistory() {
 	data, err := n.disk.ReadFile(n.path("checkpoint"))
 	require.NoError(n.t, err)
 	const header = 8 // bytes
 	saved := new(pb.Checkpoint)
 	require.NoError(n.t, proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(data[header:], saved))
 	replaceFile(n.t, n.disk, n.path("checkpoint"), committed.CheckpointFile(saved, saved.Owner))
-	n.options.Cluster.SkipScan = true
 }
 
-func TestSnapshotReplacesNoRecordsThatSkipScanHasLeftOut(t *testing.T) {
+func TestSnapshotReplacesNoRecordsOfACheckpointWithoutHistory(t *testing.T) {
 	withFleet(t, 3, func(f *fleet) {
 		a, _, _ := rollback{known: true}.run(f)
 		trimAllOthers(f)
-		a.skipScan()
+		a.dropHistory()
 		a.options.Cluster.Network = released{link{f, a.name}} // so no audit comes first
 		a.start()
 		a.requireStopped()
@@ -297,8 +296,8 @@ func (r released) Call(ctx context.Context, to *pb.Peer, req *peerpb.PeerRequest
 }
 
 func TestMemberThatDiffersBeforeACommonEndIsOutvotedAtRest(t *testing.T) {
-	t.Run("scan", func(t *testing.T) { outvoteAtRest(t, func(*node) {}) })
-	t.Run("SkipScan", func(t *testing.T) { outvoteAtRest(t, (*node).skipScan) })
+	t.Run("with history", func(t *testing.T) { outvoteAtRest(t, func(*node) {}) })
+	t.Run("without history", func(t *testing.T) { outvoteAtRest(t, (*node).dropHistory) })
 }
 
 func outvoteAtRest(t *testing.T, upgrade func(*node)) {

@@ -24,7 +24,7 @@ type feed struct {
 
 // events are server-sent events. The id is the last offset that the tail has passed, so a browser
 // resumes at the right place even before its first record. -1 comes before offset 0. The tag of the
-// log follows the offset, unless Config.IntegerEventIDs is set.
+// log follows the offset.
 var events = feed{
 	contentType: "text/event-stream",
 	record: func(dst []byte, r *pb.Record, tag string) []byte {
@@ -86,9 +86,6 @@ func (x *exchange) tail() error {
 func (x *exchange) send(format feed, answer *pb.ReadResponse) (err error) {
 	var buffer []byte
 	tag := tagOf(answer.LogId)
-	if x.api.config.IntegerEventIDs {
-		tag = ""
-	}
 	for _, r := range answer.Records {
 		if buffer = format.record(buffer, r, tag); len(buffer) >= progressBytes {
 			x.call.out.Add(int64(cap(buffer)))

@@ -62,10 +62,6 @@ type Config struct {
 	// without its flag, unless Guard has tokens or client CAs.
 	AllowAnonymous, KafkaAllowAnonymous bool
 
-	// IntegerEventIDs makes the id of a server-sent event a bare offset. Such an id names no log, so a
-	// tail may resume in another log of the same name. Last-Event-ID takes both forms in any case.
-	IntegerEventIDs bool
-
 	Metrics MetricsDetail // the default is PerPartition
 
 	Limits Limits

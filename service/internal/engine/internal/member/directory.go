@@ -33,7 +33,7 @@ func prepareDirectory(dir *storage.Dir, o peers.Options) (dirLock *wal.Log, err 
 		err = checkRoomToFound(dir, server)
 	}
 	if err == nil {
-		err = server.Release(o.Bootstrap && !o.SkipScan)
+		err = server.Release(o.Bootstrap)
 	}
 	switch {
 	case err != nil:

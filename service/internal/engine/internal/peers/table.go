@@ -49,7 +49,7 @@ type Options struct {
 	Network                                  Network
 	PeerAddress, ClientAddress, KafkaAddress string
 	Version                                  string
-	Bootstrap, Manual, SkipScan, Stepped     bool
+	Bootstrap, Manual, Stepped               bool
 	Rack                                     string
 	ReplicationFactor                        int
 	ScrubRate                                int64

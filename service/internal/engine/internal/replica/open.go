@@ -105,7 +105,7 @@ func (p *Replica) load(checkpoint committed.State) error {
 	hasHistory := p.Group.Recall(s.Annex, uint64(s.LSN))
 	s.Annex = nil
 	p.Reset(s)
-	if !hasHistory && !p.host.Options.SkipScan { // the checkpoint is of an older version, or of a single server
+	if !hasHistory { // the checkpoint is of an older version, or of a single server
 		if err := p.Group.Scan(uint64(s.LSN)); err != nil {
 			return err
 		}
