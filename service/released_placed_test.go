@@ -26,7 +26,7 @@ func TestReleasedPlacedMembersFinishTheirMoves(t *testing.T) {
 	verify := func() (holders map[string]string, notes int) {
 		holders = map[string]string{}
 		for _, name := range names {
-			reports, err := engine.Verify(t.Context(), filepath.Join(r.dir, name), func(_, _ int64) {})
+			reports, err := engine.Verify(t.Context(), filepath.Join(r.dir, name), nil, func(_, _ int64) {})
 			require.NoError(t, err)
 			for _, report := range reports {
 				require.Equal(t, engine.Sound, report.Verdict, "%+v", report)

@@ -93,7 +93,7 @@ func unpack(t *testing.T, name, checksum string, cluster *engine.Cluster, names 
 	require.NoError(t, err)
 	require.NoError(t, json.Unmarshal(data, &u.want))
 	for _, name := range names {
-		reports, err := engine.Verify(t.Context(), filepath.Join(u.dir, name), func(_, _ int64) {})
+		reports, err := engine.Verify(t.Context(), filepath.Join(u.dir, name), nil, func(_, _ int64) {})
 		require.NoError(t, err)
 		require.Len(t, reports, 1+len(u.want.Records))
 		for _, report := range reports {
@@ -238,7 +238,7 @@ func TestReleasedWideLogsAndAcceptedLossesGoOn(t *testing.T) {
 		r.restart()
 	}
 
-	reports, err := engine.Verify(t.Context(), filepath.Join(dir, "single"), func(_, _ int64) {})
+	reports, err := engine.Verify(t.Context(), filepath.Join(dir, "single"), nil, func(_, _ int64) {})
 	require.NoError(t, err)
 	require.Contains(t, fmt.Sprint(reports), "log wide, partition 3 may have lost the records that it had from offset 1 on")
 }

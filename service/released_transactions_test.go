@@ -92,7 +92,7 @@ func TestReleasedBackupsWithTransactionsAreRestored(t *testing.T) {
 
 func (r *rig) requireSound(names ...string) {
 	for _, name := range names {
-		reports, err := engine.Verify(r.Context(), filepath.Join(r.dir, name), func(_, _ int64) {})
+		reports, err := engine.Verify(r.Context(), filepath.Join(r.dir, name), nil, func(_, _ int64) {})
 		require.NoError(r, err)
 		require.NotEmpty(r, reports)
 		for _, report := range reports {

@@ -114,7 +114,7 @@ func (r *rig) dump(m *member, log string, visit func(wal.LSN, entry.Entry)) engi
 }
 
 func (r *rig) dumpPartition(m *member, log string, partition uint32, visit func(wal.LSN, entry.Entry)) engine.Report {
-	report, err := engine.Dump(context.Background(), m.data, log, int(partition), func(_ uint64, lsn wal.LSN, e entry.Entry) error {
+	report, err := engine.Dump(context.Background(), engine.DumpOptions{Dir: m.data, Log: log, Partition: int(partition)}, func(_ uint64, lsn wal.LSN, e entry.Entry) error {
 		if visit != nil {
 			visit(lsn, e)
 		}

@@ -142,10 +142,7 @@ func (c *dumpCommand) readLedger(t *tool, codec *wal.Codec, n uint32) (*outcome.
 type visitor = func(start uint64, lsn wal.LSN, e entry.Entry) error
 
 func (c *dumpCommand) pass(t *tool, codec *wal.Codec, n uint32, visit visitor) (engine.Report, error) {
-	if c.Generation == nil {
-		return engine.DumpEncrypted(t.ctx, c.Dir, codec, c.Log, int(n), visit)
-	}
-	return engine.DumpGeneration(t.ctx, c.Dir, codec, c.Log, int(n), *c.Generation, visit)
+	return engine.Dump(t.ctx, engine.DumpOptions{Dir: c.Dir, Codec: codec, Log: c.Log, Partition: int(n), Generation: c.Generation}, visit)
 }
 
 // isSavedFile reports whether a name is that of a file in which a member has saved records.

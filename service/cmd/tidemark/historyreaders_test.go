@@ -172,7 +172,7 @@ func (h *history) checkGroup() {
 
 // entries returns the headers of the entries in a directory.
 func (h *history) entries(dir string, n int) (list []entry.Header) {
-	_, err := engine.DumpEncrypted(h.t.Context(), dir, h.codec, "default", n, func(_ uint64, _ wal.LSN, e entry.Entry) error {
+	_, err := engine.Dump(h.t.Context(), engine.DumpOptions{Dir: dir, Codec: h.codec, Log: "default", Partition: n}, func(_ uint64, _ wal.LSN, e entry.Entry) error {
 		list = append(list, e.Header)
 		return nil
 	})

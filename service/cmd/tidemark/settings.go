@@ -116,7 +116,7 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 			TokensFile: f.Tokens, ACLFile: f.ACL, Logger: logger,
 		},
 		engine: engine.Options{
-			Dir: f.Data, Name: f.Name, Logger: logger, ExpireGroups: time.Duration(f.ExpireGroups), PartitionLimit: int(f.MaxPartitions), LostKeys: &lostKeys,
+			Dir: f.Data, Name: f.Name, Logger: logger, ExpireGroups: time.Duration(f.ExpireGroups), PartitionLimit: int(f.MaxPartitions), LostKeys: lostKeys,
 		},
 		server: server.Config{
 			AutoCreate: *cmp.Or(f.AutoCreate, &loopback),

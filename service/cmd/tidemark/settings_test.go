@@ -47,7 +47,7 @@ func TestP14EveryServeFlagReachesTheConfiguration(t *testing.T) {
 		"data":                  {`"d"`, "d", func(s *settings) any { return s.engine.Dir }},
 		"name":                  {`"n"`, "n", func(s *settings) any { return s.engine.Name }},
 		"reserve":               {`0`, "-1", func(s *settings) any { return s.engine.Reserve }},
-		"lost-keys":             {`"0000000a,6e4ef3ee"`, "[0000000a 6e4ef3ee]", func(s *settings) any { return *s.engine.LostKeys }},
+		"lost-keys":             {`"0000000a,6e4ef3ee"`, "[0000000a 6e4ef3ee]", func(s *settings) any { return s.engine.LostKeys }},
 		"keys":                  {`"k"`, "k", func(s *settings) any { return s.keys }},
 		"memory":                {`true`, "1073741824", func(s *settings) any { return s.engine.Memory }},
 		"memory-limit":          {`"2MB"`, "2000000", func(s *settings) any { return s.engine.Memory }},

@@ -56,7 +56,7 @@ func (c *verifyCommand) Run(t *tool) error {
 		return err
 	}
 	var bar *progressbar.ProgressBar
-	reports, err := engine.VerifyEncrypted(t.ctx, c.Dir, codec, func(done, total int64) {
+	reports, err := engine.Verify(t.ctx, c.Dir, codec, func(done, total int64) {
 		if bar == nil {
 			bar = t.progress("verify", max(total, 1))
 		}

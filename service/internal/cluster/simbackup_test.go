@@ -96,11 +96,11 @@ func (a *actor) restore() {
 		options.Codec = a.newCodec()
 	}
 	d := waltest.New(512)
-	disk := &engine.Disk{Files: d, Logs: d.FS()}
-	result, err := engine.RestoreOn(context.Background(), disk, &a.ledger.vault, options)
+	options.Disk = &engine.Disk{Files: d, Logs: d.FS()}
+	result, err := engine.Restore(context.Background(), &a.ledger.vault, options)
 	a.note("restores", options.At.Sub(a.began), result, err)
 	a.check(err == nil, "restore fails: %v", err)
-	e, err := engine.Open(engine.Options{Dir: simDir, Disk: disk, Codec: options.Codec, Reserve: -1, MaintainEvery: time.Hour, CompactionShare: 1})
+	e, err := engine.Open(engine.Options{Dir: simDir, Disk: options.Disk, Codec: options.Codec, Reserve: -1, MaintainEvery: time.Hour, CompactionShare: 1})
 	a.check(err == nil, "restore fails: Open: %v", err)
 	defer e.Close()
 	a.check(len(engine.TransactionsOf(e).All()) == 0, "not fenced: the restored server has transactional ids")

@@ -53,6 +53,7 @@ type (
 	Replicas   = logs.Replicas    // names the members of a partition
 	Assignment = mover.Assignment // asks for the members of a partition
 
+	Disk         = storage.Disk     // a file system
 	Identity     = storage.Identity // the content of server.json
 	ProducerName = producers.Name   // describes the name of a producer
 	Usage        = catalog.Usage    // the room that partitions, consumer groups and names of producers take
@@ -106,13 +107,10 @@ func CheckMemberName(name string) error { return rosters.CheckName(name) }
 //
 // Verify changes nothing, takes no lock, and works beside a server. Damage is an error only in
 // server.json. The other errors are those of ctx, and of a directory that is no data directory.
-func Verify(ctx context.Context, dir string, progress func(done, total int64)) ([]Report, error) {
-	return VerifyEncrypted(ctx, dir, nil, progress)
-}
-
-// VerifyEncrypted is [Verify] with the Options.Codec of the server. With a nil codec, it checks only
-// the checksums of encrypted files: see Report.Encrypted.
-func VerifyEncrypted(ctx context.Context, dir string, codec *wal.Codec, progress func(done, total int64)) ([]Report, error) {
+//
+// The codec is the Options.Codec of the server. If it is nil, Verify checks only the checksums of encrypted
+// files: see Report.Encrypted.
+func Verify(ctx context.Context, dir string, codec *wal.Codec, progress func(done, total int64)) ([]Report, error) {
 	return inspect.Verify(ctx, nil, dir, codec, progress)
 }
 
@@ -122,23 +120,20 @@ func VerifyEncrypted(ctx context.Context, dir string, codec *wal.Codec, progress
 //
 // On a member, Dump also passes the entries that the report calls [Uncommitted]. It passes the batches of all
 // transactions, and then their markers.
-//
-// The name of the log may be "#" and its id. That works without the meta log.
-func Dump(ctx context.Context, dir, log string, partition int, visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
-	return DumpEncrypted(ctx, dir, nil, log, partition, visit)
+func Dump(ctx context.Context, o DumpOptions, visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
+	return inspect.Dump(ctx, nil, o.Dir, o.Codec, o.Log, o.Partition, o.Generation, visit)
 }
 
-// DumpEncrypted is [Dump] with the Options.Codec of the server. If that lacks a key, the error is [wal.ErrKey].
-func DumpEncrypted(ctx context.Context, dir string, codec *wal.Codec, log string, partition int,
-	visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
-	return inspect.Dump(ctx, nil, dir, codec, log, partition, nil, visit)
-}
+// DumpOptions name the partition for [Dump].
+type DumpOptions struct {
+	Dir       string
+	Codec     *wal.Codec // that of the server; may be nil. If it lacks a key, the error is [wal.ErrKey]
+	Log       string     // its name, or "#" and its id. The id works without the meta log
+	Partition int
 
-// DumpGeneration is [DumpEncrypted] for the copy in logs/ID/PARTITION.GENERATION, or in logs/ID/PARTITION for
-// generation 0. A member keeps such an older copy until a move or a repair has ended.
-func DumpGeneration(ctx context.Context, dir string, codec *wal.Codec, log string, partition int, generation uint64,
-	visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
-	return inspect.Dump(ctx, nil, dir, codec, log, partition, &generation, visit)
+	// Generation chooses the copy in logs/ID/PARTITION.GENERATION, or in logs/ID/PARTITION if it is 0. A member
+	// keeps an older copy until a move or a repair has ended. nil means the present copy.
+	Generation *uint64
 }
 
 // DumpDiverged copies a file *.diverged or *.undecided from r to w, as lines of JSON. The codec may be nil if the file is plain.
@@ -150,7 +145,7 @@ func DumpDiverged(w io.Writer, r io.Reader, codec *wal.Codec) error {
 // meta log, its keys, foreign files or damage that a member has met. It changes nothing, and ignores the lock of a running server.
 func CheckDirectory(options Options) error {
 	clustered := options.Cluster != nil
-	err := inspect.CheckDirectory(options.Dir, options.Name, options.Codec, options.lostKeys(), clustered, clustered && !options.Cluster.Bootstrap)
+	err := inspect.CheckDirectory(options.Dir, options.Name, options.Codec, options.LostKeys, clustered, clustered && !options.Cluster.Bootstrap)
 	if clustered {
 		err = errors.Join(err, inspect.CheckGuards(options.Dir, peers.Options(*options.Cluster).OwnAccess()))
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/tidemark/tidemark/service/internal/backup"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/export"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/restore"
-	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/wal/archive"
 )
 
@@ -45,10 +44,5 @@ type (
 // After an error the directory is empty. After a crash [Open] refuses it. If a piece is damaged or
 // missing, the reason is Corrupt. If the codec lacks a key, the error is wal.ErrKey.
 func Restore(ctx context.Context, from archive.Store, options RestoreOptions) (Restored, error) {
-	return RestoreOn(ctx, nil, from, options)
-}
-
-// RestoreOn is [Restore] on another file system: see [Options].Disk.
-func RestoreOn(ctx context.Context, disk *Disk, from archive.Store, options RestoreOptions) (Restored, error) {
-	return restore.Run(ctx, from, options, (*storage.Disk)(disk))
+	return restore.Run(ctx, from, options)
 }

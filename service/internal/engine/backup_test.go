@@ -19,7 +19,6 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/backup"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/restore"
-	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/internal/entry"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
@@ -120,7 +119,8 @@ func (v *vault) run() backup.Result {
 
 func (v *vault) restoreOn(d *waltest.Disk, o RestoreOptions) (Restored, error) {
 	o.Dir = "data"
-	return restore.Run(ctx, v, o, (*storage.Disk)(diskOf(d)))
+	o.Disk = diskOf(d)
+	return Restore(ctx, v, o)
 }
 
 // restore starts a restored server, after a power loss.

@@ -241,7 +241,7 @@ func TestADumpMissesNothingWhileSmallStepsReplaceItsRun(t *testing.T) {
 		return nil
 	}
 	dumped := 0
-	report, err := Dump(ctx, r.options.Dir, "a", 0, func(_ uint64, _ wal.LSN, e entry.Entry) error {
+	report, err := Dump(ctx, DumpOptions{Dir: r.options.Dir, Log: "a"}, func(_ uint64, _ wal.LSN, e entry.Entry) error {
 		if dumped == 0 {
 			require.ErrorIs(t, r.log().Runs().Compact(ctx, pass), stop)
 		}

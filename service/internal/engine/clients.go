@@ -36,30 +36,10 @@ func GroupBarrier(ctx context.Context, e *Engine) error {
 	return err
 }
 
-// CommitOffsets stores all of the offsets or none, and returns once that is durable. Concurrent
-// changes of groups share a sync. If a partition is named twice, the last offset counts. In the
-// metadata, U+FFFD replaces bytes that are not UTF-8. An offset may be below the start or above the end of its partition.
-//
-// Offsets expire only with [Options.ExpireGroups]. DeleteLog drops those of its log.
-//
-// The reasons of an error include Invalid, NoSuchLog for an unknown log or partition, and TooLarge
-// for metadata above MaxOffsetMetadata. A new group also gets TooLarge once all groups together
-// take 16 MiB. An existing group may grow up to 18 MiB, and with members up to 20 MiB.
-func (e *Engine) CommitOffsets(group string, offsets []*pb.GroupOffset) error {
-	return TenantOf(e, "").CommitOffsets(group, offsets)
-}
-
 // DeleteOffsets drops the offsets that the group has for these logs and partitions, and returns once
 // that is durable. It is no error if the group has none.
 func (e *Engine) DeleteOffsets(group string, offsets []*pb.GroupOffset) error {
 	return e.changeGroup(consumers.DeleteOffsets(e.meta.Find, group, offsets))
-}
-
-// SetMembership stores a copy of the last stable generation of a group, and returns once that is
-// durable. The reasons of an error include TooLarge, as for [Engine.CommitOffsets], and Invalid if a
-// string of m is not UTF-8.
-func (e *Engine) SetMembership(group string, m *pb.Membership) error {
-	return e.changeGroup(consumers.SetMembership(group, m))
 }
 
 // DeleteGroup drops the offsets and the members of a group, and returns once that is durable. The

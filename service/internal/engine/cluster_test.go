@@ -329,7 +329,7 @@ func TestCloseDuringThePlanOfALogIsAnError(t *testing.T) {
 		case <-closed:
 		case <-time.After(100 * time.Millisecond): // a goroutine of the member waits for the catalog
 		}
-		return catalog.CreateLog("b", nil, DefaultPartitionLimit)(c)
+		return catalog.CreateLog("", "b", nil, DefaultPartitionLimit)(c)
 	})
 	<-closed
 	requireReason(t, reason.UnknownOutcome, err)

@@ -247,7 +247,7 @@ func TestVerifyNamesAStoppedPartition(t *testing.T) {
 		a.start()
 		a.requireStopped()
 		require.NoError(f.t, a.stop())
-		reports, err := Verify(ctx, a.export().options.Dir, func(_, _ int64) {})
+		reports, err := Verify(ctx, a.export().options.Dir, nil, func(_, _ int64) {})
 		require.NoError(f.t, err)
 		for _, report := range reports {
 			require.Equal(f.t, report.Log == "a", report.Verdict == Doubtful, "%+v", report)

@@ -20,7 +20,6 @@ import (
 	"github.com/tidemark/tidemark/service/internal/engine/internal/transact"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/files"
 	"github.com/tidemark/tidemark/wal/journal"
 )
 
@@ -78,30 +77,17 @@ type Options struct {
 
 	// LostKeys are keys that Codec may lack although records need them. Reads of those records fail, and
 	// a member stops if it must send one. A key without which a log does not open is still required.
-	// It is a pointer, so that Options stays comparable.
-	LostKeys *[]segment.KeyID
+	LostKeys []segment.KeyID
 
 	Cluster *Cluster     // nil: a single server
 	Logger  *slog.Logger // nil: no lines
 	Disk    *Disk        // nil: the operating system's
 }
 
-// Disk is a file system. Tests put a disk of package waltest here.
-type Disk struct {
-	Files files.FS
-	Logs  wal.FS // the same file system, for write-ahead logs; nil: the operating system's
-
-	// Space returns the bytes that an ordinary user can still write in dir, and the size of its file
-	// system. If it is nil, the engine keeps no reserve.
-	Space func(dir string) (free, total int64, err error)
-
-	// Descriptors is the number of files and sockets that the process may have open. The logs keep at
-	// most a quarter of them, and at most 2,048. 0 means the limit of the operating system.
-	Descriptors int
-}
-
 // Engine is an open data directory. Its methods are safe for concurrent use.
 type Engine struct {
+	Tenant // of the principal ""
+
 	options Options
 	dir     *storage.Dir
 	meta    *catalog.State
@@ -166,9 +152,10 @@ func open(options Options, t tuning) (_ *Engine, err error) {
 	ctx, stop := context.WithCancel(context.Background())
 	e := &Engine{options: options, meta: catalog.New(t.snapshotEvery), stop: stop, dir: storage.New(storage.Options{
 		Path: options.Dir, Name: options.Name, Memory: options.Memory, Reserve: options.Reserve, ReservePercent: options.ReservePercent,
-		Codec: options.Codec, Logger: options.Logger, Disk: (*storage.Disk)(options.Disk), Stepped: stepped, Sharing: t.sharing,
+		Codec: options.Codec, Logger: options.Logger, Disk: options.Disk, Stepped: stepped, Sharing: t.sharing,
 	})}
 	e.logs = &logset.Set{Dir: e.dir, Catalog: e.meta, Cleaner: partition.NewCleaner(options.CompactionShare, t.maxKeys), CheckpointEvery: options.CheckpointEvery}
+	e.Tenant = TenantOf(e, "")
 	e.dir.Space.Load = e.logs
 	defer func() {
 		if err != nil {
@@ -215,14 +202,7 @@ func open(options Options, t tuning) (_ *Engine, err error) {
 }
 
 func (e *Engine) keyCheck(codec *wal.Codec) *storage.KeyCheck {
-	return &storage.KeyCheck{Dir: e.dir, Codec: codec, Lost: e.options.lostKeys()}
-}
-
-func (o Options) lostKeys() []segment.KeyID {
-	if o.LostKeys == nil {
-		return nil
-	}
-	return *o.LostKeys
+	return &storage.KeyCheck{Dir: e.dir, Codec: codec, Lost: e.options.LostKeys}
 }
 
 // ReloadKeys is [wal.Codec.Reload] for Options.Codec. If stored data needs a key that the new ones lack,

@@ -161,7 +161,7 @@ func TestRestoreFitsOnAnEqualDisk(t *testing.T) {
 		v := vaultOf(r)
 		v.run()
 		d := waltest.New(512)
-		_, err := RestoreOn(ctx, tight(d), v, RestoreOptions{Dir: "data"})
+		_, err := Restore(ctx, v, RestoreOptions{Dir: "data", Disk: tight(d)})
 		require.NoError(t, err)
 		restored := rigOn(t, d.Kill().State().Oldest().Disk())
 		restored.hasWideLogs("fileless")

@@ -38,7 +38,7 @@ func (n *node) export() *rig {
 // verdicts verifies the files of a member, and returns the reports on the meta log and on log "a".
 func (r *rig) verdicts(onMeta, onA Verdict) (Report, Report) {
 	r.t.Helper()
-	reports, err := Verify(ctx, r.options.Dir, func(_, _ int64) {})
+	reports, err := Verify(ctx, r.options.Dir, nil, func(_, _ int64) {})
 	require.NoError(r.t, err)
 	require.Len(r.t, reports, 2)
 	require.Equal(r.t, []Verdict{onMeta, onA}, []Verdict{reports[0].Verdict, reports[1].Verdict}, "%+v", reports)
@@ -48,7 +48,7 @@ func (r *rig) verdicts(onMeta, onA Verdict) (Report, Report) {
 // dumped returns the offsets of the records that Dump finds in log "a".
 func (r *rig) dumped() (offsets []uint64) {
 	r.t.Helper()
-	_, err := Dump(ctx, r.options.Dir, "a", 0, func(start uint64, _ wal.LSN, e entry.Entry) error {
+	_, err := Dump(ctx, DumpOptions{Dir: r.options.Dir, Log: "a"}, func(start uint64, _ wal.LSN, e entry.Entry) error {
 		for record, err := range entry.RecordsFrom(e, start) {
 			require.NoError(r.t, err)
 			offsets = append(offsets, record.Offset)

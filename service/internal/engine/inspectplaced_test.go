@@ -27,13 +27,13 @@ func (n *node) files() *rig {
 // lacksA requires that Verify finds nothing wrong and checks no partition. It returns the notes, and the message of Dump.
 func (r *rig) lacksA() (notes []string, refusal string) {
 	r.t.Helper()
-	reports, err := Verify(ctx, r.options.Dir, func(_, _ int64) {})
+	reports, err := Verify(ctx, r.options.Dir, nil, func(_, _ int64) {})
 	require.NoError(r.t, err)
 	require.Len(r.t, reports, 1)
 	require.Equal(r.t, Sound, reports[0].Verdict, "%+v", reports)
 	require.Equal(r.t, 1, reports[0].Partitions)
 	require.NoError(r.t, CheckDirectory(r.options))
-	_, err = Dump(ctx, r.options.Dir, "a", 0, nil)
+	_, err = Dump(ctx, DumpOptions{Dir: r.options.Dir, Log: "a"}, nil)
 	return reports[0].Notes, requireReason(r.t, reason.NoSuchLog, err).Message
 }
 
@@ -136,14 +136,14 @@ func TestVerifyAndDumpDuringARepair(t *testing.T) {
 		require.Contains(t, onA.Notes[0], "reads another copy here with --generation 0.")
 		require.Empty(t, copying.dumped())
 		records := 0
-		older, err := DumpGeneration(ctx, copying.options.Dir, nil, "a", 0, 0, func(_ uint64, _ wal.LSN, e entry.Entry) error {
+		older, err := Dump(ctx, DumpOptions{Dir: copying.options.Dir, Log: "a", Generation: new(uint64(0))}, func(_ uint64, _ wal.LSN, e entry.Entry) error {
 			records += int(e.Count)
 			return nil
 		})
 		require.NoError(t, err)
 		require.Equal(t, 99, records)
 		require.Contains(t, older.Notes[0], "is not the present copy")
-		_, err = DumpGeneration(ctx, copying.options.Dir, nil, "a", 0, 1, nil)
+		_, err = Dump(ctx, DumpOptions{Dir: copying.options.Dir, Log: "a", Generation: new(uint64(1))}, nil)
 		require.ErrorContains(t, err, "has no copy of generation 1 here")
 	})
 }
@@ -158,7 +158,7 @@ func TestTheKeysOfAMovedReplicaAreChecked(t *testing.T) {
 		f.assign(2)
 		f.rest()
 		moved := b.files()
-		reports, err := Verify(ctx, moved.options.Dir, func(_, _ int64) {})
+		reports, err := Verify(ctx, moved.options.Dir, nil, func(_, _ int64) {})
 		require.NoError(t, err)
 		require.Len(t, reports, 2)
 		require.Equal(t, Sound, reports[1].Verdict, "%+v", reports)

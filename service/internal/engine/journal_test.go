@@ -291,7 +291,7 @@ func copyOut(t *testing.T, d *waltest.Disk, dir, out string) {
 
 func TestVerifyAndDumpReadTheJournal(t *testing.T) {
 	r := crashedCopy(t)
-	reports, err := Verify(ctx, r.options.Dir, func(_, _ int64) {})
+	reports, err := Verify(ctx, r.options.Dir, nil, func(_, _ int64) {})
 	require.NoError(t, err)
 	require.Equal(t, Report{Log: "a", Dir: r.path("wal"), Next: 3}, reports[1])
 	words, report := r.dump(func() {})
@@ -312,7 +312,7 @@ func TestDamagedOrMissingJournalIsAnError(t *testing.T) {
 		damage(r, filepath.Join(r.options.Dir, journalName))
 		_, err := Open(r.options)
 		require.Contains(t, requireReason(t, reason.Corrupt, err).Message, "the journal", name)
-		reports, err := Verify(ctx, r.options.Dir, func(_, _ int64) {})
+		reports, err := Verify(ctx, r.options.Dir, nil, func(_, _ int64) {})
 		require.NoError(t, err)
 		require.Equal(t, Damaged, reports[0].Verdict, name)
 		require.True(t, strings.Contains(fmt.Sprint(reports[0].Findings), "the journal"), name)
@@ -354,7 +354,7 @@ func TestStoredJournalsOpenWhole(t *testing.T) {
 	for _, name := range []string{"single", "member"} {
 		synctest.Test(t, func(t *testing.T) {
 			r := &rig{t: t, options: Options{Dir: filepath.Join(dir, name), Name: "a", Reserve: -1}}
-			reports, err := Verify(ctx, r.options.Dir, func(_, _ int64) {})
+			reports, err := Verify(ctx, r.options.Dir, nil, func(_, _ int64) {})
 			require.NoError(t, err)
 			require.EqualValues(t, 30, reports[1].Next)
 			for _, report := range reports {

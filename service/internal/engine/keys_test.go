@@ -119,7 +119,7 @@ func TestVerifyFindsDamageInEachEncryptedFileWithoutAKey(t *testing.T) {
 	require.NoError(t, r.CommitOffsets("g", []*pb.GroupOffset{{Log: "a", Metadata: strings.Repeat("m", 4000)}}))
 	require.NoError(t, r.Close())
 	verify := func(codec *wal.Codec) (worst Verdict, last Report) {
-		reports, err := VerifyEncrypted(ctx, r.options.Dir, codec, func(int64, int64) {})
+		reports, err := Verify(ctx, r.options.Dir, codec, func(int64, int64) {})
 		require.NoError(t, err)
 		return max(reports[0].Verdict, reports[1].Verdict), reports[1]
 	}
@@ -144,7 +144,7 @@ func TestVerifyFindsDamageInEachEncryptedFileWithoutAKey(t *testing.T) {
 
 	require.NoError(t, os.WriteFile(filepath.Join(r.options.Dir, "logs/1/.DS_Store"), nil, 0o600))
 	require.NoError(t, os.MkdirAll(filepath.Join(r.options.Dir, "logs/2/0/wal"), 0o750)) // as after a crash in CreateLog
-	reports, err := Verify(ctx, r.options.Dir, func(int64, int64) {})
+	reports, err := Verify(ctx, r.options.Dir, nil, func(int64, int64) {})
 	require.NoError(t, err)
 	require.Len(t, reports, 3)
 	require.Equal(t, Doubtful, reports[2].Verdict)

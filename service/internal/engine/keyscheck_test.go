@@ -111,7 +111,7 @@ func TestLostKeyIsExcusedUntilItsRecordsAreTrimmed(t *testing.T) {
 	r.rotateTwice()
 	r.fill(1, 1)
 	require.NoError(t, r.Close())
-	lost := &[]segment.KeyID{wal.Key{2}.ID()}
+	lost := []segment.KeyID{wal.Key{2}.ID()}
 	r.options.LostKeys = lost
 	require.NoError(t, r.openWithKeys(1, 3))
 	r.options.LostKeys = nil

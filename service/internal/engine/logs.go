@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/internal/outline"
@@ -24,22 +23,6 @@ func (e *Engine) Logs() []*Log { return e.logs.All() }
 // Outline returns the names, ids and partitions of all logs. It returns the same pointer while these stay
 // the same. A member's [Engine.Logs] may lag until it has made the files, and its outline does not.
 func Outline(e *Engine) *outline.Logs { return e.logs.Outline() }
-
-// CreateLog creates a log, and returns once that is durable. A nil config means the defaults. The
-// reasons of an error include Invalid, LogExists, and NoSpace. Beyond Options.PartitionLimit, the
-// reason is TooLarge.
-func (e *Engine) CreateLog(name string, config *pb.LogConfig) (*Log, error) {
-	if err := CheckName(name); err != nil {
-		return nil, err
-	}
-	return e.mode.ChangeLog(name, config, catalog.CreateLog(name, config, e.options.PartitionLimit))
-}
-
-// UpdateLog replaces the configuration of a log, and returns once that is durable. The number of
-// partitions can only rise, and 0 keeps it.
-func (e *Engine) UpdateLog(name string, config *pb.LogConfig) (*Log, error) {
-	return e.mode.ChangeLog(name, config, catalog.UpdateLog(name, config, e.options.PartitionLimit))
-}
 
 // DeleteLog deletes a log with all its records, and returns once that is durable.
 //

@@ -57,7 +57,7 @@ func crashedAfter(t *testing.T, partitions uint32, early int) (r *rig, older str
 }
 
 func (r *rig) verifyAll() []Report {
-	reports, err := Verify(ctx, r.options.Dir, func(_, _ int64) {})
+	reports, err := Verify(ctx, r.options.Dir, nil, func(_, _ int64) {})
 	require.NoError(r.t, err)
 	return reports
 }
@@ -209,7 +209,7 @@ func TestVerifyTakesNoTrimForALoss(t *testing.T) {
 	r.fill(batches, size)
 	r.commitOffset(0, end)
 	isTrimmed := false
-	reports, err := Verify(ctx, r.options.Dir, func(done, _ int64) {
+	reports, err := Verify(ctx, r.options.Dir, nil, func(done, _ int64) {
 		if done > 0 && !isTrimmed {
 			isTrimmed = true
 			r.fill(batches, size)

@@ -246,10 +246,10 @@ func TestOfflineCommandsMigrateNothing(t *testing.T) {
 			copyOut(t, pass(s), "data", options.Dir)
 			before := contentOf(t, options.Dir)
 			require.NoError(t, CheckDirectory(options), name)
-			reports, err := VerifyEncrypted(ctx, options.Dir, options.Codec, func(_, _ int64) {})
+			reports, err := Verify(ctx, options.Dir, options.Codec, func(_, _ int64) {})
 			require.NoError(t, err, name)
 			require.EqualValues(t, oldRecords, reports[1].Next, name)
-			_, err = DumpEncrypted(ctx, options.Dir, options.Codec, "a", 0, func(uint64, wal.LSN, entry.Entry) error { return nil })
+			_, err = Dump(ctx, DumpOptions{Dir: options.Dir, Codec: options.Codec, Log: "a"}, func(uint64, wal.LSN, entry.Entry) error { return nil })
 			require.NoError(t, err, name)
 			require.Equal(t, before, contentOf(t, options.Dir), name)
 		}

@@ -192,7 +192,7 @@ func TestModernMembersAreEncryptedAndPassVerify(t *testing.T) {
 
 			dir := t.TempDir()
 			copyOut(t, r.disk, "data", dir)
-			reports, err := VerifyEncrypted(ctx, dir, codec, func(_, _ int64) {})
+			reports, err := Verify(ctx, dir, codec, func(_, _ int64) {})
 			require.NoError(t, err)
 			require.Len(t, reports, 2)
 			for _, report := range reports {

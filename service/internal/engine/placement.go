@@ -4,7 +4,6 @@ import (
 	"context"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
-	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/single"
 )
 
@@ -69,26 +68,6 @@ func (p Placement) Assign(ctx context.Context, all []Assignment) (results []erro
 		return nil, single.ErrAlone
 	}
 	return p.e.member.Planner.Assign(ctx, all)
-}
-
-// CreateLog is [Engine.CreateLog] with the ids of the members for each partition.
-func (p Placement) CreateLog(name string, config *pb.LogConfig, members [][]uint64) (*Log, error) {
-	if err := CheckName(name); err != nil {
-		return nil, err
-	}
-	return p.changeLog(name, config, catalog.CreateLog(name, config, p.e.options.PartitionLimit), members)
-}
-
-// UpdateLog is [Engine.UpdateLog] with the ids of the members for each new partition.
-func (p Placement) UpdateLog(name string, config *pb.LogConfig, members [][]uint64) (*Log, error) {
-	return p.changeLog(name, config, catalog.UpdateLog(name, config, p.e.options.PartitionLimit), members)
-}
-
-func (p Placement) changeLog(name string, config *pb.LogConfig, plan catalog.Plan, members [][]uint64) (*Log, error) {
-	if p.e.member == nil {
-		return nil, single.ErrAlone
-	}
-	return p.e.member.ChangeLog(name, config, catalog.WithMembers(plan, members))
 }
 
 // ElectPreferred asks the preferred leaders of some partitions to lead, also after a transfer. It returns when

@@ -25,7 +25,7 @@ import (
 func withPlaced(t *testing.T, n int, members []uint64, test func(*fleet)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t).found(n)
-		_, err := PlacementOf(f.nodes[0].Engine).CreateLog("a", small(), [][]uint64{members})
+		_, err := f.nodes[0].CreateLog("a", small(), members)
 		require.NoError(t, err)
 		f.settle()
 		test(f)
@@ -432,7 +432,7 @@ func TestALogWhoseOnlyMemberIsLostGetsNoAdviceToForce(t *testing.T) {
 		require.NoError(t, a.DeleteLog("a"))
 		require.Empty(t, a.warnings())
 
-		_, err := PlacementOf(a.Engine).CreateLog("a", small(), [][]uint64{{1}})
+		_, err := a.CreateLog("a", small(), []uint64{1})
 		require.NoError(t, err)
 		f.nodes[1].start() // it was not lost after all
 		f.rest()
@@ -448,7 +448,7 @@ func TestForceLeavesThePartitionsThatItDoesNotCover(t *testing.T) {
 		f.leader().fill(20, 1)
 		f.assign(4, 2, 3)
 		f.rest()
-		_, err := PlacementOf(a.Engine).CreateLog("other", nil, [][]uint64{{1, 2, 3}})
+		_, err := a.CreateLog("other", nil, []uint64{1, 2, 3})
 		require.NoError(t, err)
 		_, err = try(partitionOf(t, a.Engine, "other"), batchAt(0, 7), Conditions{})
 		require.NoError(t, err)
@@ -501,7 +501,7 @@ func (n *node) forceOnce() (uncovered []string) {
 func TestForceForOnePartitionCutsNoLogThatHasALeader(t *testing.T) {
 	withFleet(t, 5, func(f *fleet) {
 		a, c := f.nodes[0], f.nodes[2]
-		_, err := PlacementOf(a.Engine).CreateLog("orphan", nil, [][]uint64{{3, 4, 5}})
+		_, err := a.CreateLog("orphan", nil, []uint64{3, 4, 5})
 		require.NoError(t, err)
 		for _, n := range f.nodes[3:] {
 			n.crash()

@@ -18,7 +18,7 @@ import (
 
 func (r *rig) verify() Report {
 	r.t.Helper()
-	reports, err := Verify(ctx, r.options.Dir, func(done, total int64) {})
+	reports, err := Verify(ctx, r.options.Dir, nil, func(done, total int64) {})
 	require.NoError(r.t, err)
 	return reports[1]
 }
@@ -27,7 +27,7 @@ func (r *rig) verify() Report {
 func (r *rig) dump(each func()) (string, Report) {
 	r.t.Helper()
 	var words []string
-	report, err := Dump(ctx, r.options.Dir, "a", 0, func(start uint64, _ wal.LSN, e entry.Entry) error {
+	report, err := Dump(ctx, DumpOptions{Dir: r.options.Dir, Log: "a"}, func(start uint64, _ wal.LSN, e entry.Entry) error {
 		for record, err := range entry.RecordsFrom(e, start) {
 			require.NoError(r.t, err)
 			words = append(words, wordOf(record))

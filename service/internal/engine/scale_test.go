@@ -220,7 +220,7 @@ func TestCostsOfTheCatalog(t *testing.T) {
 			for left := partitions; left > 0; left -= MaxPartitionLimit {
 				n := min(left, MaxPartitionLimit)
 				size, planning, applying := commit(func(c *catalog.Catalog) (*pb.Command, error) {
-					command, err := catalog.CreateLog(fmt.Sprint("log", left), factor(uint32(n), 3), partitions)(c)
+					command, err := catalog.CreateLog("", fmt.Sprint("log", left), factor(uint32(n), 3), partitions)(c)
 					require.NoError(t, err)
 					e := c.Edit(func(uint64) bool { return true }, moves.Census{})
 					require.NoError(t, e.PlaceLog(command.GetCreateLog(), nil, nil))

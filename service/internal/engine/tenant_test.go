@@ -71,9 +71,9 @@ func TestOwnersSurviveAChangeOfTheLeader(t *testing.T) {
 func TestAMovedLogStillCountsForItsTenant(t *testing.T) {
 	withFleet(t, 3, func(f *fleet) {
 		a := f.nodes[0]
-		_, err := TenantOf(a.Engine, "ann").CreateLog("b", nil, [][]uint64{{1}})
+		_, err := TenantOf(a.Engine, "ann").CreateLog("b", nil, []uint64{1})
 		require.NoError(t, err)
-		log, err := TenantOf(a.Engine, "ann").UpdateLog("b", &pb.LogConfig{ReplicationFactor: new(uint32(3))}, nil)
+		log, err := TenantOf(a.Engine, "ann").UpdateLog("b", &pb.LogConfig{ReplicationFactor: new(uint32(3))})
 		require.NoError(t, err)
 		f.await("the log has moved", func() bool { return len(a.meta.Find(log.Name).Placements[0].Replicas) == 3 })
 		require.Equal(t, "ann", a.meta.Find("b").Principal)
@@ -145,7 +145,7 @@ func (r *rig) whileHeld(change func() error, others func()) error {
 
 func (r *rig) creating(principal, log string, partitions uint32) func() error {
 	return func() error {
-		_, err := TenantOf(r.Engine, principal).CreateLog(log, &pb.LogConfig{Partitions: partitions}, nil)
+		_, err := TenantOf(r.Engine, principal).CreateLog(log, &pb.LogConfig{Partitions: partitions})
 		return err
 	}
 }
@@ -167,7 +167,7 @@ func TestTheFilesOfALogHoldUpNoOtherTenant(t *testing.T) {
 		require.NoError(t, checkValues(partitionOf(t, r.Engine, "wide"), 0, 1))
 
 		require.NoError(t, r.whileHeld(func() error {
-			_, err := TenantOf(r.Engine, "ann").UpdateLog("wide", &pb.LogConfig{Partitions: 3}, nil)
+			_, err := TenantOf(r.Engine, "ann").UpdateLog("wide", &pb.LogConfig{Partitions: 3})
 			return err
 		}, others))
 		require.NoError(t, r.whileHeld(func() error { return r.DeleteLog("wide") }, others))

@@ -634,7 +634,7 @@ func TestVerifyNamesTheOpenTransactions(t *testing.T) {
 	r := onFiles(t, nil)
 	r.app("x").write("a", "x").abort().write("a", "open")
 	require.NoError(t, r.Close())
-	reports, err := Verify(ctx, r.options.Dir, func(_, _ int64) {})
+	reports, err := Verify(ctx, r.options.Dir, nil, func(_, _ int64) {})
 	require.NoError(t, err)
 	require.Equal(t, Sound, reports[1].Verdict)
 	require.Len(t, reports[1].Notes, 1)
@@ -654,7 +654,7 @@ func TestVerifyReportsAnAbortThatMissesRecords(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, log.Close())
 
-	reports, err := Verify(ctx, r.options.Dir, func(_, _ int64) {})
+	reports, err := Verify(ctx, r.options.Dir, nil, func(_, _ int64) {})
 	require.NoError(t, err)
 	require.Equal(t, Damaged, reports[1].Verdict)
 	require.Contains(t, reports[1].Findings[0].Problem, "but its transaction begins at 0")

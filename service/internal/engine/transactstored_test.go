@@ -37,7 +37,7 @@ func TestStoredTransactionsGoOn(t *testing.T) {
 	for _, name := range []string{"closed", "killed"} {
 		synctest.Test(t, func(t *testing.T) {
 			r := &rig{t: t, options: Options{Dir: filepath.Join(dir, name), Reserve: -1}}
-			reports, err := Verify(ctx, r.options.Dir, func(_, _ int64) {})
+			reports, err := Verify(ctx, r.options.Dir, nil, func(_, _ int64) {})
 			require.NoError(t, err)
 			for _, report := range reports {
 				require.Equal(t, Sound, report.Verdict, "%+v", report)

@@ -269,7 +269,7 @@ func TestVerifyTellsFilelessPartitionsFromLostOnes(t *testing.T) {
 	r.restart()
 	require.NoError(t, r.Close())
 	require.NoError(t, os.RemoveAll(r.path()))
-	reports, err := VerifyEncrypted(ctx, r.options.Dir, codec, func(int64, int64) {})
+	reports, err := Verify(ctx, r.options.Dir, codec, func(int64, int64) {})
 	require.NoError(t, err)
 	require.Len(t, reports, 1+filelessFrom)
 	for _, report := range reports[1:] {
@@ -352,7 +352,7 @@ func TestMissingKeyOfAnyPartitionStopsTheStart(t *testing.T) {
 			e.Close()
 		}
 		require.ErrorIs(t, err, wal.ErrKey, "a start without keys")
-		r.options.LostKeys = &[]segment.KeyID{wal.Key{2}.ID()}
+		r.options.LostKeys = []segment.KeyID{wal.Key{2}.ID()}
 		requireMissingKey(t, 2, r.openWithKeys(1, 3))
 	})
 }
@@ -410,14 +410,14 @@ func TestErrorsNameADamagedList(t *testing.T) {
 	require.Contains(t, requireReason(t, reason.Corrupt, err).Message, list)
 
 	require.NoError(t, r.Close())
-	reports, err := VerifyEncrypted(ctx, r.options.Dir, nil, func(int64, int64) {})
+	reports, err := Verify(ctx, r.options.Dir, nil, func(int64, int64) {})
 	require.NoError(t, err)
 	require.Equal(t, Sound, reports[1].Verdict)
 	require.Contains(t, reports[2].Findings[0].Problem, list)
 }
 
 func (r *rig) verifyPartition(n int) Report {
-	reports, err := VerifyEncrypted(ctx, r.options.Dir, nil, func(int64, int64) {})
+	reports, err := Verify(ctx, r.options.Dir, nil, func(int64, int64) {})
 	require.NoError(r.t, err)
 	return reports[1+n]
 }

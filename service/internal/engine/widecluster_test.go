@@ -74,7 +74,7 @@ func exported(t *testing.T, image waltest.Image) *rig {
 
 // damaged returns the partitions that verify finds damaged.
 func (r *rig) damaged(codec *wal.Codec) (partitions []int) {
-	reports, err := VerifyEncrypted(ctx, r.options.Dir, codec, func(int64, int64) {})
+	reports, err := Verify(ctx, r.options.Dir, codec, func(int64, int64) {})
 	require.NoError(r.t, err)
 	for _, report := range reports {
 		if report.Verdict > Doubtful {

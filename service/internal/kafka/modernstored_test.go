@@ -28,7 +28,7 @@ func TestAStoredModernGroupGoesOn(t *testing.T) {
 	for _, name := range []string{"commands", "snapshot"} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(dir, name)
-			reports, err := engine.Verify(t.Context(), path, func(_, _ int64) {})
+			reports, err := engine.Verify(t.Context(), path, nil, func(_, _ int64) {})
 			require.NoError(t, err)
 			require.Equal(t, engine.Sound, reports[0].Verdict)
 			r := simulate(t, func(o *servertest.Options) { o.Engine = engine.Options{Dir: path, Reserve: -1} })

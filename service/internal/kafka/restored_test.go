@@ -24,7 +24,7 @@ func (r *rig) backUp(store archive.Store) {
 func (r *rig) restored(store archive.Store) *rig {
 	disk := waltest.New(4096)
 	options := engine.Options{Dir: "data", Disk: &engine.Disk{Files: disk, Logs: disk.FS()}}
-	result, err := engine.RestoreOn(r.ctx, options.Disk, store, engine.RestoreOptions{Dir: options.Dir})
+	result, err := engine.Restore(r.ctx, store, engine.RestoreOptions{Dir: options.Dir, Disk: options.Disk})
 	require.NoError(r.t, err)
 	require.Empty(r.t, result.Short)
 	return &rig{servertest.Start(r.t, servertest.Options{Engine: options}), r.t, r.ctx, disk}

@@ -55,7 +55,7 @@ func (a api) create(c *call, name string, config *pb.LogConfig) (*engine.Log, er
 	if err := engine.CheckFounded(a.config.Engine); err != nil {
 		return nil, err
 	}
-	log, err := c.tenant().CreateLog(name, config, nil)
+	log, err := c.tenant().CreateLog(name, config)
 	if err == nil {
 		c.logger().Info("log created", "log", name, "partitions", log.Config.Partitions)
 	}
@@ -70,7 +70,7 @@ func (a api) UpdateLog(ctx context.Context, req *pb.UpdateLogRequest) (*pb.LogIn
 	if req.Config == nil { // it would turn off retention and compaction
 		return nil, reason.New(reason.Invalid, "log %s: the update has no config; to reset all settings, send an empty one", req.Log)
 	}
-	log, err := c.tenant().UpdateLog(req.Log, req.Config, nil)
+	log, err := c.tenant().UpdateLog(req.Log, req.Config)
 	if err != nil {
 		return nil, err
 	}

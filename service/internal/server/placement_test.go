@@ -18,7 +18,7 @@ func startPlaced(t *testing.T) (members *servertest.Cluster, coordinator, holder
 	members = servertest.StartCluster(t, 3, servertest.Options{})
 	coordinator = rigOf(t, members.Coordinator())
 	holder = rigOf(t, members.Others(coordinator.Server)[0])
-	_, err := engine.PlacementOf(holder.Engine).CreateLog("orders", &pb.LogConfig{Partitions: 1}, [][]uint64{{holder.Engine.Self().Id}})
+	_, err := holder.Engine.CreateLog("orders", &pb.LogConfig{Partitions: 1}, []uint64{holder.Engine.Self().Id})
 	require.NoError(t, err)
 	for range 2 {
 		require.Regexp(t, "^201", holder.curl("POST /v1/logs/orders/records", "x"))

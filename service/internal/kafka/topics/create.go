@@ -157,7 +157,7 @@ func (a *API) AutoCreate(name string) (*engine.Log, error) {
 
 // create creates a log. members may be nil.
 func (a *API) create(name string, config *pb.LogConfig, members [][]uint64) (log *engine.Log, err error) {
-	log, err = engine.TenantOf(a.Engine, a.caller.Principal().Tenant()).CreateLog(name, config, members)
+	log, err = engine.TenantOf(a.Engine, a.caller.Principal().Tenant()).CreateLog(name, config, members...)
 	if err == nil {
 		a.caller.Logger().Info("log created", "log", name, "partitions", log.Config.Partitions)
 	}

@@ -54,7 +54,7 @@ func (a *API) update(ctx context.Context, name string, config *pb.LogConfig, mem
 	if err := ctx.Err(); err != nil { // a request may ask for thousands of syncs
 		return err
 	}
-	_, err := engine.TenantOf(a.Engine, a.caller.Principal().Tenant()).UpdateLog(name, config, members)
+	_, err := engine.TenantOf(a.Engine, a.caller.Principal().Tenant()).UpdateLog(name, config, members...)
 	if err == nil {
 		a.caller.Logger().Info("log updated", "log", name, "config", string(plain.Marshal(config)))
 	}

@@ -17,24 +17,15 @@ func (c *Catalog) Edit(usable func(member uint64) bool, census moves.Census) *mo
 type Plan func(*Catalog) (*pb.Command, error)
 
 // CreateLog returns the plan for a new log. All logs together may then have limit partitions.
-func CreateLog(name string, config *pb.LogConfig, limit int) Plan {
-	return CreateLogFor("", name, config, limit)
-}
-
-// CreateLogFor is CreateLog for a principal, which may use the reserves.
-func CreateLogFor(principal, name string, config *pb.LogConfig, limit int) Plan {
+// A principal other than "" may use the reserves.
+func CreateLog(principal, name string, config *pb.LogConfig, limit int) Plan {
 	return func(c *Catalog) (*pb.Command, error) {
 		return c.Logs.PlanCreate(principal, name, config, limit)
 	}
 }
 
-// UpdateLog returns the plan for new settings. The limit applies only if they add partitions.
-func UpdateLog(name string, config *pb.LogConfig, limit int) Plan {
-	return UpdateLogFor("", name, config, limit)
-}
-
-// UpdateLogFor is UpdateLog for a principal. If the log grows, all of it counts for that principal.
-func UpdateLogFor(principal, name string, config *pb.LogConfig, limit int) Plan {
+// UpdateLog returns the plan that replaces the settings of a log. If the log grows, all of it counts for the principal.
+func UpdateLog(principal, name string, config *pb.LogConfig, limit int) Plan {
 	return func(c *Catalog) (*pb.Command, error) {
 		return c.Logs.PlanUpdate(principal, name, config, limit)
 	}

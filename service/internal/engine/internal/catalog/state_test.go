@@ -79,24 +79,24 @@ func logsOf(m *State) (all []string) {
 
 func TestIDOfALogIsNeverUsedAgain(t *testing.T) {
 	l := newMetaLog(t)
-	l.decide(CreateLog("a", nil, limit), CreateLog("b", nil, limit), DeleteLog("b"), DeleteLog("a"), CreateLog("a", nil, limit))
+	l.decide(CreateLog("", "a", nil, limit), CreateLog("", "b", nil, limit), DeleteLog("b"), DeleteLog("a"), CreateLog("", "a", nil, limit))
 	require.Equal(t, []string{"a3"}, logsOf(l.State))
 }
 
 func TestPlanRefusesABadChange(t *testing.T) {
 	l := newMetaLog(t)
-	l.decide(CreateLog("a", &pb.LogConfig{Partitions: 2}, limit))
+	l.decide(CreateLog("", "a", &pb.LogConfig{Partitions: 2}, limit))
 	for want, plans := range map[reason.Reason][]Plan{
-		reason.LogExists: {CreateLog("a", nil, limit)},
-		reason.NoSuchLog: {UpdateLog("b", nil, limit), DeleteLog("b")},
+		reason.LogExists: {CreateLog("", "a", nil, limit)},
+		reason.NoSuchLog: {UpdateLog("", "b", nil, limit), DeleteLog("b")},
 		reason.Invalid: {
-			UpdateLog("a", &pb.LogConfig{Partitions: 1}, limit),
-			CreateLog("b", &pb.LogConfig{Compression: "none of them"}, limit),
+			UpdateLog("", "a", &pb.LogConfig{Partitions: 1}, limit),
+			CreateLog("", "b", &pb.LogConfig{Compression: "none of them"}, limit),
 			DeleteLog("a/b"),
 		},
 		reason.TooLarge: {
-			CreateLog("b", &pb.LogConfig{Partitions: limit - 1}, limit),
-			UpdateLog("a", &pb.LogConfig{Partitions: limit + 1}, limit),
+			CreateLog("", "b", &pb.LogConfig{Partitions: limit - 1}, limit),
+			UpdateLog("", "a", &pb.LogConfig{Partitions: limit + 1}, limit),
 		},
 	} {
 		for i, p := range plans {
@@ -104,12 +104,12 @@ func TestPlanRefusesABadChange(t *testing.T) {
 			require.Equal(t, want, reason.Of(err), "plan %d: %v", i, err)
 		}
 	}
-	l.decide(CreateLog("b", &pb.LogConfig{Partitions: limit - 2}, limit))
+	l.decide(CreateLog("", "b", &pb.LogConfig{Partitions: limit - 2}, limit))
 }
 
 func TestCommandOfAClusterIsValidForOneVersion(t *testing.T) {
 	l := newMetaLog(t)
-	a, b := l.plan(CreateLog("a", nil, limit)), l.plan(CreateLog("b", nil, limit))
+	a, b := l.plan(CreateLog("", "a", nil, limit)), l.plan(CreateLog("", "b", nil, limit))
 	a.Nonce, b.Nonce = 7, 8
 	require.True(t, l.commit(a))
 	require.False(t, l.commit(a), "it is repeated")
@@ -127,10 +127,10 @@ func TestCommandOfAClusterIsValidForOneVersion(t *testing.T) {
 
 func TestSnapshotReplacesTheCommandsBeforeIt(t *testing.T) {
 	l := newMetaLog(t)
-	l.decide(CreateLog("a", nil, limit), CreateLog("b", nil, limit), DeleteLog("b"), NextEpoch("job"), NextEpoch("job"))
+	l.decide(CreateLog("", "a", nil, limit), CreateLog("", "b", nil, limit), DeleteLog("b"), NextEpoch("job"), NextEpoch("job"))
 	state, _ := l.Snapshot()
 	l.commit(&pb.Command{Command: &pb.Command_Snapshot{Snapshot: state}})
-	l.decide(CreateLog("c", nil, limit))
+	l.decide(CreateLog("", "c", nil, limit))
 
 	for first := wal.LSN(1); first <= 8; first++ {
 		m, err := l.replay(first, NoRaft)
@@ -147,7 +147,7 @@ func TestSnapshotReplacesTheCommandsBeforeIt(t *testing.T) {
 func TestReplayOfAMemberOnlyChecksUncommittedEntries(t *testing.T) {
 	l := newMetaLog(t)
 	l.add(entry.KindNoop, nil)
-	l.decide(CreateLog("a", nil, limit), CreateLog("b", nil, limit))
+	l.decide(CreateLog("", "a", nil, limit), CreateLog("", "b", nil, limit))
 	m, err := l.replay(1, 2)
 	require.NoError(t, err)
 	require.Equal(t, []string{"a1"}, logsOf(m))
@@ -174,21 +174,21 @@ func TestUnknownCommandIsFromANewerVersion(t *testing.T) {
 
 func TestALowerLimitRefusesOnlyNewPartitions(t *testing.T) {
 	l := newMetaLog(t)
-	l.decide(CreateLog("a", &pb.LogConfig{Partitions: logs.MaxPartitionLimit}, logs.MaxPartitionLimit))
+	l.decide(CreateLog("", "a", &pb.LogConfig{Partitions: logs.MaxPartitionLimit}, logs.MaxPartitionLimit))
 	require.NoError(t, l.View().Check())
-	l.decide(UpdateLog("a", &pb.LogConfig{Compact: true}, limit))
-	_, _, err := l.Plan(CreateLog("b", nil, limit))
+	l.decide(UpdateLog("", "a", &pb.LogConfig{Compact: true}, limit))
+	_, _, err := l.Plan(CreateLog("", "b", nil, limit))
 	require.Equal(t, reason.TooLarge, reason.Of(err))
-	l.decide(DeleteLog("a"), CreateLog("b", &pb.LogConfig{Partitions: limit}, limit))
+	l.decide(DeleteLog("a"), CreateLog("", "b", &pb.LogConfig{Partitions: limit}, limit))
 }
 
 func TestAViewKeepsItsLogsWhileTheCatalogChanges(t *testing.T) {
 	l := newMetaLog(t)
 	var views, copies [][]*pb.LogCommand
 	for _, p := range []Plan{
-		CreateLog("c", nil, limit), CreateLog("b", nil, limit), CreateLog("a", nil, limit),
-		UpdateLog("c", &pb.LogConfig{Partitions: 3}, limit),
-		CreateLog("d", nil, limit), DeleteLog("d"), CreateLog("e", nil, limit), DeleteLog("b"),
+		CreateLog("", "c", nil, limit), CreateLog("", "b", nil, limit), CreateLog("", "a", nil, limit),
+		UpdateLog("", "c", &pb.LogConfig{Partitions: 3}, limit),
+		CreateLog("", "d", nil, limit), DeleteLog("d"), CreateLog("", "e", nil, limit), DeleteLog("b"),
 	} {
 		l.decide(p)
 		views, copies = append(views, l.View().Logs), append(copies, slices.Clone(l.View().Logs))

@@ -19,7 +19,7 @@ import (
 // createAll creates logs until one is refused, and returns their number.
 func (l *metaLog) createAll(principal string, config *pb.LogConfig, limit int) (n int) {
 	for ; ; n++ {
-		c, _, err := l.Plan(CreateLogFor(principal, fmt.Sprint("log", l.View().NextLogID), config, limit))
+		c, _, err := l.Plan(CreateLog(principal, fmt.Sprint("log", l.View().NextLogID), config, limit))
 		if err != nil {
 			require.Equal(l.t, reason.TooLarge, reason.Of(err))
 			return n
@@ -30,8 +30,8 @@ func (l *metaLog) createAll(principal string, config *pb.LogConfig, limit int) (
 
 func TestPartitionsHaveAReserve(t *testing.T) {
 	l := newMetaLog(t)
-	l.decide(CreateLogFor("ops", "a", nil, 200), UpdateLogFor("ann", "a", &pb.LogConfig{Partitions: 200}, 200))
-	l.decide(UpdateLogFor("ops", "a", nil, 200))
+	l.decide(CreateLog("ops", "a", nil, 200), UpdateLog("ann", "a", &pb.LogConfig{Partitions: 200}, 200))
+	l.decide(UpdateLog("ops", "a", nil, 200))
 	snapshot, _ := l.Snapshot()
 	l.subjects.restore(snapshot)
 	usage := Usage{Partitions: 200, PartitionLimit: 200, largest: l.Usage().largest}

@@ -28,8 +28,9 @@ import (
 
 // Options are the options of engine.Restore.
 type Options struct {
-	Dir   string     // must be empty, or missing
-	Codec *wal.Codec // reads an encrypted backup, and encrypts the directory
+	Dir   string        // must be empty, or missing
+	Codec *wal.Codec    // reads an encrypted backup, and encrypts the directory
+	Disk  *storage.Disk // nil: the operating system's
 
 	// At, unless it is zero, leaves out the records that were appended later. Settings, groups and
 	// start offsets are those of the newest point that is not after At. Later transactions are aborted. If one
@@ -61,8 +62,8 @@ type restoring struct {
 	asOf    int64
 }
 
-// Run is engine.Restore. A nil disk is that of the operating system.
-func Run(ctx context.Context, from archive.Store, o Options, disk *storage.Disk) (_ Result, err error) {
+// Run is engine.Restore.
+func Run(ctx context.Context, from archive.Store, o Options) (_ Result, err error) {
 	if o.Dir == "" {
 		return Result{}, reason.New(reason.Invalid, "a restore needs a directory")
 	}
@@ -81,7 +82,7 @@ func Run(ctx context.Context, from archive.Store, o Options, disk *storage.Disk)
 	} else if r.catalog = data.Catalog; r.catalog == nil {
 		return Result{}, backup.Damaged(piece.Name, "it has no catalog")
 	}
-	r.dir = storage.New(storage.Options{Path: o.Dir, Codec: o.Codec, Reserve: -1, Disk: disk, Logger: slog.New(slog.DiscardHandler)})
+	r.dir = storage.New(storage.Options{Path: o.Dir, Codec: o.Codec, Reserve: -1, Disk: o.Disk, Logger: slog.New(slog.DiscardHandler)})
 	if err = r.dir.BeginRestore(); err == nil {
 		err = r.write(ctx, point)
 	}

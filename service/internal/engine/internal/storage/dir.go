@@ -169,11 +169,17 @@ type store interface {
 	Remove(dir string) error
 }
 
-// Disk is engine.Disk, which describes the fields.
+// Disk is a file system. Tests put a disk of package waltest here.
 type Disk struct {
-	Files       files.FS
-	Logs        wal.FS
-	Space       func(dir string) (free, total int64, err error)
+	Files files.FS
+	Logs  wal.FS // the same file system, for write-ahead logs; nil: the operating system's
+
+	// Space returns the bytes that an ordinary user can still write in dir, and the size of its file
+	// system. If it is nil, the engine keeps no reserve.
+	Space func(dir string) (free, total int64, err error)
+
+	// Descriptors is the number of files and sockets that the process may have open. The logs keep at
+	// most a quarter of them, and at most 2,048. 0 means the limit of the operating system.
 	Descriptors int
 }
 
