@@ -116,7 +116,7 @@ long_part transactions '50,000 seeds of the cluster with transactions' \
 long_part server-advice "the server's advice, after each damage to each file" \
 	"go test -C service ./cmd/tidemark $long_test -run AnOperatorWhoObeys" service "$below_service cmd"
 long_part conformance "over 100,000 requests, compared with Apache Kafka's answers" long_conformance 'service/internal/apache service/internal/kafka' "$below_service service"
-long_part full-rig 'each row of the fault rig, at its full size' 'rig 1 2797597 c99afd1c 227d60c6 1a442383' service/faults "$below_service service"
+long_part full-rig 'each row of the fault rig, at its full size' 'rig 1 1a442383' service/faults "$below_service service"
 
 mutants() {
 	need_chromium
@@ -305,18 +305,14 @@ long_conformance() {
 	TEST_SCALE=long PACKAGE=./conformance service/internal/apache/run.sh -run AnswersEqualKafkas -timeout 0 -v
 }
 
-# rig SIZE RELEASE... runs the fault rig. Its row "upgrade" begins once with each of the releases.
+# rig SIZE RELEASE runs the fault rig. Its row "upgrade" begins with that release.
 rig() {
-	local release rows=all
 	need nft nftables
 	need ip iproute2
-	for release in "${@:2}"; do
-		mkdir "$work/$release"
-		git archive "$release" | tar -x -C "$work/$release"
-		go build -C "$work/$release/service" -buildvcs=false -o "$work/$release/tidemark" ./cmd/tidemark
-		go run -C service ./faults -old "$work/$release/tidemark" -size "$1" -row $rows
-		rows=upgrade
-	done
+	mkdir "$work/$2"
+	git archive "$2" | tar -x -C "$work/$2"
+	go build -C "$work/$2/service" -buildvcs=false -o "$work/$2/tidemark" ./cmd/tidemark
+	go run -C service ./faults -old "$work/$2/tidemark" -size "$1" -row all
 }
 
 deployments() {

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"sync"
 	"time"
 
@@ -320,14 +319,7 @@ func (l *load) tail(log *client.Log, reader *check.Reader) {
 func (l *load) consume(k *kgo.Client, reader *check.Reader) {
 	for ; l.reading.Err() == nil; time.Sleep(pinnedEvery) {
 		fetches := k.PollFetches(l.reading)
-		fetches.EachError(func(_ string, _ int32, err error) {
-			// For a while, franz-go may keep the API versions that a member had before its upgrade. It tries again.
-			if l.r.upgrading && strings.Contains(err.Error(), "broker is too old") {
-				l.r.figure("%s at %.1f s: %v", reader.Name, l.r.now().Seconds(), err)
-			} else {
-				l.complain(reader, err)
-			}
-		})
+		fetches.EachError(func(_ string, _ int32, err error) { l.complain(reader, err) })
 		var records []check.Record
 		for record := range fetches.RecordsAll() {
 			records = append(records, check.Record{Offset: uint64(record.Offset), Value: decode(record.Value)})

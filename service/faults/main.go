@@ -48,7 +48,7 @@ func main() {
 	flag.Float64Var(&p.size, "size", 1, "shrinks the counts and times of a row to this `share`, such as 0.1")
 	flag.StringVar(&p.dir, "dir", os.TempDir(), "a `directory` on the disk to use")
 	flag.IntVar(&p.partitions, "partitions", 0, "adds a log with this `number` of partitions to each row, and writers that spread over them")
-	flag.StringVar(&p.old, "old", "", "the tidemark `program` of an earlier release, for the row upgrade")
+	flag.StringVar(&p.old, "old", "", "the tidemark `program` of the last release, for the row upgrade")
 	flag.Parse()
 
 	run := p.outside
@@ -79,7 +79,7 @@ func (p plan) chosen() (names []string, err error) {
 	}
 	names = strings.Split(p.rows, ",")
 	if _, err := exec.LookPath(p.old); err != nil && slices.Contains(names, "upgrade") {
-		return nil, fmt.Errorf("the row upgrade needs -old, the program of an earlier release: %w", err)
+		return nil, fmt.Errorf("the row upgrade needs -old, the program of the last release: %w", err)
 	}
 	if slices.ContainsFunc(names, func(name string) bool { return rows[name].run == nil }) {
 		return nil, fmt.Errorf("-row is %q, want numbers from 1 to 24, upgrade, control, or all; or use -smoke", p.rows)

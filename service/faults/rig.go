@@ -31,11 +31,9 @@ type rig struct {
 	// Set by newRig, then read-only.
 	dir     string
 	program string // tidemark
-	old     string // tidemark of an earlier release
+	old     string // tidemark of the last release
 	size    float64
 	began   time.Time
-
-	upgrading bool // the row begins on the old program
 
 	// Owned by the goroutine of the row.
 	random  *rand.Rand
@@ -58,7 +56,6 @@ type rig struct {
 
 func newRig(p plan, dir string) *rig {
 	r := &rig{dir: dir, program: filepath.Join(dir, "..", "tidemark"), old: p.old, size: p.size, began: time.Now(), crowd: writersPerProtocol}
-	r.upgrading = p.rows == "upgrade"
 	r.random = rand.New(rand.NewPCG(p.seed, 0))
 	r.mu.lanes, r.mu.errors = map[uint32]string{}, map[failure]int{}
 	r.widen(p.partitions)

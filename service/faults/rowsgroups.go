@@ -10,10 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/tidemark/tidemark/service/client"
 )
@@ -179,46 +176,6 @@ func (r *rig) checkProtocol(c *client.Client, t *team) {
 	if g.Type != t.protocol {
 		r.fatal("the group has the protocol %q, want %q", g.Type, t.protocol)
 	}
-}
-
-// offersConsumerProtocol reports whether the program of m has that protocol. It then has transactions too.
-func (r *rig) offersConsumerProtocol(m *member) bool {
-	k, err := kgo.NewClient(kgo.SeedBrokers(m.ip + ":" + kafkaPort))
-	r.must(err)
-	defer k.Close()
-	resp, err := ask(func(ctx context.Context) (*kmsg.ApiVersionsResponse, error) {
-		return kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, k.SeedBrokers()[0])
-	})
-	r.must(err)
-	return kversion.FromApiVersionsResponse(resp).HasKey(kmsg.ConsumerGroupHeartbeat.Int16())
-}
-
-// refusesConsumerProtocol asks an upgraded coordinator to take a consumer, while another member is older.
-func (r *rig) refusesConsumerProtocol(coordinator *member) {
-	join := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	join.Group = consumerProtocol
-	join.MemberID = "early"
-	join.RebalanceTimeoutMillis = 1000
-	join.SubscribedTopicNames = []string{logName}
-	join.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-	answer := r.askCoordinator(coordinator, join, func(resp kmsg.Response) int16 { return resp.(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode })
-	r.bar(answer == kerr.UnsupportedVersion, "%s refuses the consumer protocol beside an older member: %v", coordinator.name, answer)
-}
-
-// askCoordinator repeats a request until its answer is final, and returns the error in that.
-func (r *rig) askCoordinator(coordinator *member, req kmsg.Request, codeOf func(kmsg.Response) int16) (answer error) {
-	k, err := kgo.NewClient(kgo.SeedBrokers(coordinator.ip + ":" + kafkaPort))
-	r.must(err)
-	defer k.Close()
-	r.await("an answer of the coordinator "+coordinator.name, func() bool {
-		resp, err := ask(func(ctx context.Context) (kmsg.Response, error) { return k.SeedBrokers()[0].Request(ctx, req) })
-		if err != nil {
-			return false
-		}
-		answer = kerr.ErrorForCode(codeOf(resp))
-		return !kerr.IsRetriable(answer)
-	})
-	return answer
 }
 
 // servesConsumerProtocol waits until a consumer with that protocol has read and committed records of the load.

@@ -177,10 +177,10 @@ func replacements(r *rig) {
 	r.finish()
 }
 
-// upgrades starts a cluster on an earlier release, and upgrades it under load. Its founder has kept --bootstrap.
-// Before each restart, "config check" must name the steps that the flags need.
-// Kafka's consumer protocol and its transactions must be refused until the last member is upgraded, and work from then on.
-// Then the leaders must spread, and a log from the earlier release moves. If that release has both features, the cluster goes back to it.
+// upgrades starts a cluster on the last release, and upgrades it under load. Its founder has kept --bootstrap.
+// Before each restart, "config check" must name the steps that the flags need. Then the leaders must spread,
+// a log from the last release moves, and the cluster goes back to that release. Kafka's consumer protocol and its
+// transactions must work after both changes.
 func upgrades(r *rig) {
 	r.crowd = 16
 	r.widen(6)
@@ -193,13 +193,7 @@ func upgrades(r *rig) {
 	r.startLoad()
 	r.settle()
 	r.hold(r.between(2, 3))
-	mustRefuse := !r.offersConsumerProtocol(r.members[0])
-	r.changeProgram(r.upgrade, "is upgraded", func(m *member) {
-		if mustRefuse {
-			r.refusesConsumerProtocol(m)
-			r.refusesTransactions(m)
-		}
-	})
+	r.changeProgram(r.upgrade, "is upgraded")
 	r.servesConsumerProtocol()
 	r.servesTransactions()
 	r.kill(r.members...)
@@ -210,15 +204,13 @@ func upgrades(r *rig) {
 	r.tidemark("members", "drain", r.pick(r.members).name)
 	r.awaitMoves()
 	r.awaitEven("with a replication factor of 2 and a drain")
-	if !mustRefuse { // otherwise the earlier release lacks the format
-		r.changeProgram(r.goBack, "has gone back", func(*member) {})
-		r.servesConsumerProtocol()
-		r.servesTransactions()
-	}
+	r.changeProgram(r.goBack, "has gone back")
+	r.servesConsumerProtocol()
+	r.servesTransactions()
 	r.finish()
 }
 
-// goBack gives the next start the earlier release, and its flags.
+// goBack gives the next start the last release, and its flags.
 func (r *rig) goBack(m *member) {
 	m.program = r.old
 	m.clientFlags = nil
@@ -257,9 +249,8 @@ func (r *rig) upgrade(m *member) {
 }
 
 // changeProgram restarts one member after another, with the program that choose gives it. The first two lead when their turn
-// comes; one stops as planned, and the other is killed. After each restart, each member leads once. While the versions differ,
-// it calls whileMixed with the restarted member as the leader.
-func (r *rig) changeProgram(choose func(*member), done string, whileMixed func(*member)) {
+// comes; one stops as planned, and the other is killed. After each restart, each member leads once.
+func (r *rig) changeProgram(choose func(*member), done string) {
 	for i, at := range r.random.Perm(len(r.members)) {
 		m := r.members[at]
 		choose(m)
@@ -281,9 +272,6 @@ func (r *rig) changeProgram(choose func(*member), done string, whileMixed func(*
 		for _, next := range r.members {
 			r.tidemark("transfer", next.name)
 			r.settle()
-			if next == m && i < len(r.members)-1 {
-				whileMixed(m)
-			}
 			r.hold(r.between(0.5, 1))
 		}
 	}

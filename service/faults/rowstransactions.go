@@ -403,15 +403,6 @@ func allValues(log *client.Log) (all []string, err error) {
 	}
 }
 
-// refusesTransactions asks an upgraded coordinator for a transactional producer, while another member is older.
-func (r *rig) refusesTransactions(coordinator *member) {
-	start := kmsg.NewPtrInitProducerIDRequest()
-	start.TransactionalID = new("early")
-	start.TransactionTimeoutMillis = 1000
-	answer := r.askCoordinator(coordinator, start, func(resp kmsg.Response) int16 { return resp.(*kmsg.InitProducerIDResponse).ErrorCode })
-	r.bar(answer == kerr.TransactionalIDAuthorizationFailed, "%s refuses transactions beside an older member: %v", coordinator.name, answer)
-}
-
 // servesTransactions runs the dealers beside the load, and kills the leader meanwhile. It leaves no log.
 func (r *rig) servesTransactions() {
 	m := r.openMarket()
