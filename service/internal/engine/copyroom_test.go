@@ -25,7 +25,7 @@ func withBulk(t *testing.T, n int, members [][]uint64, test func(*fleet, []*mach
 	withMachines(t, slices.Repeat([]int64{smallDisk}, n), func(f *fleet, all []*machine) {
 		config := factor(uint32(len(members)), uint32(len(members[0])))
 		config.SegmentBytes = 128 << 10
-		_, err := f.placement().CreateLog("bulk", config, members)
+		_, err := f.members()[0].CreateLog("bulk", config, members...)
 		require.NoError(f.t, err)
 		require.NoError(f.t, f.flood("bulk", config.Partitions, len(members)*bulkSize))
 		test(f, all)
@@ -286,7 +286,7 @@ func TestPausedCopiesHoldUpNoVoter(t *testing.T) {
 	withMachines(t, []int64{smallDisk, smallDisk, smallDisk}, func(f *fleet, m []*machine) {
 		config := compacting()
 		config.Partitions = paused
-		_, err := f.placement().CreateLog("bulk", config, slices.Repeat([][]uint64{{1}}, paused))
+		_, err := f.members()[0].CreateLog("bulk", config, slices.Repeat([][]uint64{{1}}, paused)...)
 		require.NoError(t, err)
 		require.NoError(t, f.flood("bulk", paused, paused*64<<10))
 		require.NoError(t, m[0].CompactLog(ctx, "bulk"))

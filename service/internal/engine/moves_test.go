@@ -65,7 +65,7 @@ func TestAMoveSurvivesItsLeaderAfterTheSwap(t *testing.T) {
 func TestARebalanceCountsTheMovesThatRun(t *testing.T) {
 	withPlaced(t, 3, []uint64{1}, func(f *fleet) {
 		placement := PlacementOf(f.nodes[0].Engine)
-		_, err := placement.CreateLog("b", factor(3, 1), [][]uint64{{2}, {3}, {3}})
+		_, err := f.nodes[0].CreateLog("b", factor(3, 1), [][]uint64{{2}, {3}, {3}}...)
 		require.NoError(t, err)
 		f.drop(func(_ string, m Message) bool { return m.Group != 0 })
 		_, err = placement.Assign(ctx, []Assignment{{Log: "b", Members: []uint64{3}}, {Log: "b", Partition: 1, Members: []uint64{1}}, {Log: "b", Partition: 2, Members: []uint64{2}}})

@@ -298,7 +298,7 @@ func TestCopiesThatWaitForTheRateAreNotSentAgainAndAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t).found(2)
 		placement, value := PlacementOf(f.nodes[0].Engine), make([]byte, 500<<10)
-		log, err := placement.CreateLog("a", &pb.LogConfig{Partitions: 4}, slices.Repeat([][]uint64{{1}}, 4))
+		log, err := f.nodes[0].CreateLog("a", &pb.LogConfig{Partitions: 4}, slices.Repeat([][]uint64{{1}}, 4)...)
 		require.NoError(t, err)
 		for n := range uint32(4) {
 			p, _ := log.Partition(n)

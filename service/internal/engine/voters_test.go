@@ -184,9 +184,9 @@ func TestANewPartitionCannotBeAssignedToADrainedMember(t *testing.T) {
 	withPlaced(t, 2, []uint64{1}, func(f *fleet) {
 		_, err := f.placement().Rebalance(ctx, &pb.RebalanceRequest{Drain: "b"})
 		require.NoError(t, err)
-		_, err = f.placement().CreateLog("b", nil, [][]uint64{{2}})
+		_, err = f.members()[0].CreateLog("b", nil, []uint64{2})
 		requireReason(t, reason.Invalid, err)
-		_, err = f.placement().UpdateLog("a", &pb.LogConfig{Partitions: 2}, [][]uint64{{1, 2}})
+		_, err = f.members()[0].UpdateLog("a", &pb.LogConfig{Partitions: 2}, []uint64{1, 2})
 		requireReason(t, reason.Invalid, err)
 		f.assign(2) // the operator may
 		require.Contains(t, f.nodes[0].notices(), "b should have no replica")
