@@ -19,7 +19,7 @@ const logName = "log"
 
 var (
 	errNoStore = errors.New("no kv store")
-	errForeign = errors.New("the data is of another program, or of an older kv; kv at commit 1a442383 restores and converts the latter")
+	errForeign = errors.New("this kv cannot read the data; if an older kv wrote it, convert it with \"kv snapshot\" of commit 1a442383")
 )
 
 // openStore opens the store in dir. It creates none among other files. on is the disk of o.FS.
