@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/urfave/cli/v3"
 
@@ -14,7 +13,7 @@ import (
 // root returns walctl for package cli, which parses the command line, prints the help and completes words.
 // The command that runs sets t.exit.
 func (t *tool) root() *cli.Command {
-	root := &cli.Command{
+	return &cli.Command{
 		Name:        "walctl",
 		Usage:       "inspect, save and repair the directory of a Tidemark log",
 		UsageText:   "walctl COMMAND [options] [arguments]",
@@ -26,24 +25,37 @@ func (t *tool) root() *cli.Command {
 		ConfigureShellCompletionCommand: func(c *cli.Command) {
 			c.Hidden = false
 			c.Category = aboutWalctl
+			c.Description += "\nThe script for bash needs the package bash-completion."
 		},
 
+		Commands:       t.commands(),
 		Action:         t.refuseRoot,
 		OnUsageError:   usageError,
 		ExitErrHandler: func(context.Context, *cli.Command, error) {}, // the default exits, with codes that mean damage here
 	}
+}
+
+// commands returns the commands that the command line may need. To declare them all takes about 1 ms,
+// and the tests run walctl thousands of times.
+func (t *tool) commands() (list []*cli.Command) {
 	for _, s := range sections {
 		for _, c := range s.commands {
-			root.Commands = append(root.Commands, t.declare(c, s.title))
+			if len(t.words) > 1 && t.words[1] == c.name && c.name != "man" {
+				return []*cli.Command{t.declare(c, s.title)}
+			}
 		}
 	}
-	root.Commands = append(root.Commands, &cli.Command{
+	for _, s := range sections {
+		for _, c := range s.commands {
+			list = append(list, t.declare(c, s.title))
+		}
+	}
+	return append(list, &cli.Command{
 		Name:        "input",
 		Category:    aboutWalctl,
 		Usage:       "describe the forms of numbers, times and text",
 		Description: aboutInput,
 	})
-	return root
 }
 
 // refuseRoot runs if the command line names no command.
@@ -68,14 +80,12 @@ func (t *tool) declare(c *command, category string) *cli.Command {
 		Category:        category,
 		Usage:           c.short,
 		UsageText:       c.usage(),
+		Description:     c.description(),
 		HideHelpCommand: true, // a log may have the name help, or h
 		OnUsageError:    usageError,
 		CommandNotFound: func(ctx context.Context, declared *cli.Command, _ string) { // as in: walctl ls DIR -h
 			_ = cli.ShowCommandHelp(ctx, declared.Root(), c.name) // it fails only for an unknown name
 		},
-	}
-	if slices.Contains(t.words, c.name) || slices.Contains(t.words, "man") { // all descriptions would take 0.6 ms of each run
-		declared.Description = c.description()
 	}
 	do := c.setup(t, declared)
 	if c.keys != "" {
