@@ -8,12 +8,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/adapter/compress"
 	"github.com/tidemark/tidemark/internal/testkit/combined"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/wal"
 )
 
-func combinedTool(fsys wal.FS, stdin string, args ...string) (string, error) {
+var combinedTool = &combined.Tool{Run: runCombined, Compressor: compress.S2()}
+
+func runCombined(fsys wal.FS, stdin string, args ...string) (string, error) {
 	r := walctl(fsys, stdin, args...)
 	if r.exit != exitSound {
 		return "", fmt.Errorf("walctl %v: exit %d: %s%s", args, r.exit, r.errors, r.out)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/testkit/codectest"
+	"github.com/tidemark/tidemark/adapter/compress"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
@@ -70,10 +70,9 @@ func TestEncryptedSetWithoutAStoreIsWhole(t *testing.T) {
 	}
 }
 
-func TestCompressedSetIsJudgedWithoutADecompressor(t *testing.T) {
-	t.Setenv("PATH", t.TempDir())
+func TestStoreIsFoundInACompressedSet(t *testing.T) {
 	fsys := memfs.NewMem()
-	codec := must(wal.NewCodec(wal.CodecOptions{Compressor: codectest.Runs{}}))
+	codec := must(wal.NewCodec(wal.CodecOptions{Compressor: compress.S2()}))
 	set := must(streams.Open(dir, &streams.Options{Log: wal.Options{FS: fsys, Codec: codec}}))
 	defer set.Close()
 	long := strings.Repeat("x", 5000)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/adapter/compress"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/internal/testkit/codectest"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
@@ -95,7 +96,7 @@ func shouted(t *testing.T, name string, o machine.Options) (text string) {
 func TestEncodedMachineIsCopiedWithoutKeys(t *testing.T) {
 	fsys, store := memfs.NewMem(), t.TempDir()
 	o := onLog(fsys)
-	o.Log.Codec = must(wal.NewCodec(wal.CodecOptions{Keys: codectest.NewKeys(1).Get, Compressor: codectest.Runs{}}))
+	o.Log.Codec = must(wal.NewCodec(wal.CodecOptions{Keys: codectest.NewKeys(1).Get, Compressor: compress.S2()}))
 	fillMachine(t, dir, o, 0)
 	answers(t, fsys, "stats log", exitSound, "a state machine with a snapshot of LSN 2: 13 B in record 3")
 	for _, line := range []string{"verify log", "rotate log", "repair log", "backup log saved", "export log out", "import out new"} {

@@ -80,12 +80,17 @@ var queueSteps = append([]step{
 // and queues do more, so their runs have fewer.
 const runs, stepsOfRun, largeStepsOfRun = 2, 12, 6
 
-// Tool runs walctl on a file system. The error has the messages if the exit code is not 0.
-type Tool func(fsys wal.FS, stdin string, args ...string) (stdout string, err error)
+// Tool is walctl.
+type Tool struct {
+	// Run runs it on a file system. The error has the messages if the exit code is not 0.
+	Run func(fsys wal.FS, stdin string, args ...string) (stdout string, err error)
+
+	Compressor wal.Compressor // of a format that it reads
+}
 
 // Run runs so many histories, unless a flag says otherwise. tool may be nil. It returns how often each
 // check was made.
-func Run(t *testing.T, histories uint64, tool Tool, shapes ...*Shape) map[string]int {
+func Run(t *testing.T, histories uint64, tool *Tool, shapes ...*Shape) map[string]int {
 	histories = cmp.Or(*historiesFlag, histories)
 	checks, scratch := map[string]int{}, t.TempDir()
 	for seed := *seedFlag; seed < *seedFlag+histories && !t.Failed(); seed++ {

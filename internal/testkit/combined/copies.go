@@ -72,7 +72,7 @@ func (h *history) checkBackup() {
 func (h *history) tryBackup() (err error) {
 	if h.tool != nil && h.oneIn(2) {
 		h.syncQueue()
-		_, err = h.tool(h.disk.FS(), "", "backup", "-log-only", logDir, backupDir)
+		_, err = h.tool.Run(h.disk.FS(), "", "backup", "-log-only", logDir, backupDir)
 	} else {
 		err = h.program.Checkpoint(backupDir)
 	}
@@ -102,15 +102,15 @@ func (h *history) export() {
 	}
 	h.syncQueue()
 	what, args, codec := "export", []string{"export", "-log-only", logDir, "-"}, h.codecFrom(0)
-	if !h.compresses && h.oneIn(2) {
+	if !h.compresses && h.oneIn(2) { // the ops of a set would stay compressed
 		what = "plain copy"
 		args = append([]string{"dump", "-json", logDir}, h.keysFlag()...)
 		codec = nil
 	}
-	text, err := h.tool(h.disk.FS(), "", args...)
+	text, err := h.tool.Run(h.disk.FS(), "", args...)
 	h.must(err)
 	disk := waltest.New(512)
-	_, err = h.tool(disk.FS(), text, "import", "-segment-size", "64KiB", "-", "copy")
+	_, err = h.tool.Run(disk.FS(), text, "import", "-segment-size", "64KiB", "-", "copy")
 	h.must(err)
 	h.checkCopy(what, disk, "copy", codec, h.views())
 }

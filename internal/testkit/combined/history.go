@@ -35,7 +35,7 @@ type history struct {
 	seed       uint64
 	random     *rand.Rand
 	shape      *Shape
-	tool       Tool   // may be nil
+	tool       *Tool  // may be nil
 	scratch    string // a directory of the operating system, for a key file
 	checks     map[string]int
 	compresses bool
@@ -62,7 +62,7 @@ type history struct {
 	archive *archived // nil: there is none
 }
 
-func newHistory(seed uint64, shape *Shape, tool Tool, scratch string, checks map[string]int) *history {
+func newHistory(seed uint64, shape *Shape, tool *Tool, scratch string, checks map[string]int) *history {
 	h := &history{seed: seed, random: rand.New(rand.NewPCG(seed, 65)), shape: shape, tool: tool, scratch: scratch, checks: checks,
 		disk: waltest.New(512), had: map[uint64]bool{}, versions: []version{{0, emptyView}}}
 	h.queue.Queue = oracle.NewQueue()

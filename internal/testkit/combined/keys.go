@@ -15,7 +15,10 @@ func (h *history) newCodec(keys func() []wal.Key) *wal.Codec {
 	if len(h.keys) > 0 {
 		o.Keys = func() ([]wal.Key, error) { return keys(), nil }
 	}
-	if h.compresses {
+	switch {
+	case h.compresses && h.tool != nil:
+		o.Compressor = h.tool.Compressor
+	case h.compresses:
 		o.Compressor = codectest.Runs{}
 	}
 	if o.Keys == nil && o.Compressor == nil {

@@ -196,10 +196,10 @@ func (h *history) damage() {
 	synctest.Wait()
 	h.checks["damage"]++
 
-	if h.tool != nil && h.program.Logs()[0].FirstLSN() <= victim.lsn && (set == nil || !h.compresses) {
+	if h.tool != nil && h.program.Logs()[0].FirstLSN() <= victim.lsn {
 		h.abortArchiver()
 		h.must(h.program.Close())
-		_, err := h.tool(h.disk.FS(), "", "repair", "-from", backupDir, logDir)
+		_, err := h.tool.Run(h.disk.FS(), "", "repair", "-from", backupDir, logDir)
 		h.must(err)
 		h.checks["repair"]++
 		h.start()
