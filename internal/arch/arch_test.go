@@ -22,57 +22,6 @@ type row struct{ pkg, imports string }
 // its own row further down, so there is no cycle.
 var diagram = []row{
 	{".", "wal"},
-	{"cmd/walctl", "cmd/walctl/internal/archiving cmd/walctl/internal/census cmd/walctl/internal/compare " +
-		"cmd/walctl/internal/content cmd/walctl/internal/decompress cmd/walctl/internal/edit cmd/walctl/internal/keyring " +
-		"cmd/walctl/internal/logdir cmd/walctl/internal/logmap cmd/walctl/internal/outfile cmd/walctl/internal/picture " +
-		"cmd/walctl/internal/probe cmd/walctl/internal/progress cmd/walctl/internal/repair cmd/walctl/internal/stream " +
-		"cmd/walctl/internal/transfer cmd/walctl/internal/verify cmd/walctl/internal/words internal/format/codec internal/human " +
-		"internal/format/kind internal/format/machinefmt internal/format/queuefmt internal/format/streamop internal/vfs recovery segment wal wal/archive " +
-		"wal/journal wal/queue cmd/walctl/internal/stage internal/unfinished internal/frontfile internal/format/holdsfmt"},
-	{"cmd/walctl/internal/archiving", "cmd/walctl/internal/bucket cmd/walctl/internal/content cmd/walctl/internal/keyring " +
-		"cmd/walctl/internal/logdir cmd/walctl/internal/outfile cmd/walctl/internal/progress internal/human internal/format/kind " +
-		"internal/vfs recovery segment wal wal/archive cmd/walctl/internal/stage internal/unfinished"},
-	{"cmd/walctl/internal/edit", "internal/format/restoremark cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
-		"internal/human internal/format/kind internal/owner recovery segment wal wal/queue cmd/walctl/internal/words"},
-	{"cmd/walctl/internal/compare", "cmd/walctl/internal/logdir segment"},
-	{"cmd/walctl/internal/logmap", "cmd/walctl/internal/census cmd/walctl/internal/content cmd/walctl/internal/logdir " +
-		"cmd/walctl/internal/picture cmd/walctl/internal/progress cmd/walctl/internal/verify cmd/walctl/internal/words recovery " +
-		"segment"},
-	{"cmd/walctl/internal/census", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
-		"cmd/walctl/internal/picture cmd/walctl/internal/progress internal/format/raftfile cmd/walctl/internal/words " +
-		"internal/format/codec internal/vfs recovery segment wal/streams internal/format/holdsfmt"},
-	{"cmd/walctl/internal/repair", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
-		"cmd/walctl/internal/verify cmd/walctl/internal/words internal/format/restoremark internal/format/kind internal/format/machinefmt " +
-		"cmd/walctl/internal/draft internal/owner internal/vfs recovery segment wal wal/streams " +
-		"cmd/walctl/internal/stage cmd/walctl/internal/transfer internal/unfinished cmd/walctl/internal/progress internal/human internal/frontfile internal/lineage"},
-	{"cmd/walctl/internal/transfer", "internal/format/holdmark cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
-		"cmd/walctl/internal/progress cmd/walctl/internal/stream cmd/walctl/internal/words " +
-		"internal/format/restoremark internal/format/codec internal/format/kind internal/format/raftfile internal/format/streamop internal/owner internal/vfs recovery segment wal " +
-		"wal/streams cmd/walctl/internal/stage internal/unfinished internal/frontfile"},
-	{"cmd/walctl/internal/stage", "cmd/walctl/internal/logdir internal/format/holdmark internal/format/kind internal/format/restoremark " +
-		"internal/unfinished internal/vfs recovery segment wal internal/format/raftfile"},
-	{"cmd/walctl/internal/verify", "internal/format/holdmark cmd/walctl/internal/content cmd/walctl/internal/logdir cmd/walctl/internal/progress " +
-		"cmd/walctl/internal/words internal/format/restoremark internal/human internal/format/kind internal/format/machinefmt internal/format/raftfile " +
-		"cmd/walctl/internal/draft internal/owner internal/format/queuefmt internal/vfs recovery segment wal wal/streams " +
-		"cmd/walctl/internal/keyring internal/unfinished internal/frontfile"},
-	{"cmd/walctl/internal/draft", "internal/format/raftfile internal/vfs recovery segment cmd/walctl/internal/logdir internal/frontfile"},
-	{"cmd/walctl/internal/content", "cmd/walctl/internal/keyring cmd/walctl/internal/logdir cmd/walctl/internal/words " +
-		"internal/format/restoremark internal/format/codec internal/human internal/format/kind internal/format/machinefmt internal/format/queuefmt internal/format/raftfile " +
-		"internal/format/streamop internal/vfs recovery segment wal wal/queue wal/streams"},
-	{"cmd/walctl/internal/keyring", "cmd/walctl/internal/decompress cmd/walctl/internal/logdir internal/format/codec recovery segment " +
-		"wal"},
-	{"cmd/walctl/internal/progress", "cmd/walctl/internal/logdir cmd/walctl/internal/words internal/vfs"},
-	{"cmd/walctl/internal/logdir", "internal/format/holdmark internal/format/archivefile internal/format/restoremark internal/vfs recovery segment wal " +
-		"internal/unfinished internal/frontfile internal/lineage"},
-	{"cmd/walctl/internal/outfile", "internal/vfs"},
-	{"cmd/walctl/internal/words", "recovery segment internal/format/kind internal/format/codec"},
-	{"cmd/walctl/internal/logtest", "internal/vfs internal/vfs/memfs segment wal"}, // for tests
-	{"cmd/walctl/internal/bucket", "cmd/walctl/internal/program wal/archive"},
-	{"cmd/walctl/internal/decompress", "cmd/walctl/internal/program internal/format/codec segment"},
-	{"cmd/walctl/internal/program", ""},
-	{"cmd/walctl/internal/picture", ""},
-	{"cmd/walctl/internal/stream", "recovery segment internal/human"},
-	{"cmd/walctl/internal/probe", "wal internal/vfs"},
 	{"examples/kv", "examples/kv/internal/killtest examples/kv/internal/engine wal wal/archive wal/files wal/machine"},
 	{"examples/kv/internal/killtest", "examples/kv/internal/engine wal wal/machine"},
 	{"examples/kv/internal/engine", "wal wal/machine"},
@@ -178,7 +127,7 @@ var restricted = map[string]string{
 	"reflect":         "wal/machine/options.go fuzz/... " + programs,
 	"unsafe":          "fuzz/... internal/vfs/*_windows.go internal/vfs/aligned.go internal/vfs/links_linux.go " + programs,
 	"C":               "",
-	"encoding/binary": "examples/... segment internal/frontfile index internal/format/queuefmt internal/format/machinefmt internal/format/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/format/streamop internal/human segment/internal/unhash internal/vfs/... wal/internal/supply/supply.go internal/format/raftfile cmd/walctl/internal/stream internal/testkit/refdecoder",
+	"encoding/binary": "examples/... segment internal/frontfile index internal/format/queuefmt internal/format/machinefmt internal/format/codec wal/journal wal/internal/redo internal/format/streamop internal/human segment/internal/unhash internal/vfs/... wal/internal/supply/supply.go internal/format/raftfile internal/testkit/refdecoder",
 
 	"github.com/cespare/xxhash/v2": "segment internal/frontfile fuzz/... internal/format/queuefmt segment/internal/unhash internal/testkit/view internal/testkit/damage internal/testkit/refdecoder",
 	"golang.org/x/sys":             "internal/vfs fuzz/kill/history_linux_test.go",
@@ -186,7 +135,7 @@ var restricted = map[string]string{
 }
 
 // programs are commands. They are not part of the log.
-const programs = "cmd/... examples/... bench/... fuzz/kill fuzz/world internal/testkit/testreport"
+const programs = "examples/... bench/... fuzz/kill fuzz/world internal/testkit/testreport"
 
 // testify may be imported by test files only.
 const testify = "github.com/stretchr/testify"
