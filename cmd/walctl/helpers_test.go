@@ -209,7 +209,6 @@ func asWalctl(t *testing.T) string {
 // process returns walctl as a process of its own.
 func process(line ...string) *exec.Cmd {
 	c := exec.Command(must(os.Executable()), line...)
-	c.Args[0] = "walctl"                                     // see TestMain
-	c.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0") // the default is a second
+	c.Args[0] = "walctl" // see TestMain
 	return c
 }

@@ -57,6 +57,8 @@ func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "walctl" {
 		main()
 	}
+	// With the race detector, each such process would sleep for a second at its end.
+	os.Setenv("GORACE", os.Getenv("GORACE")+" atexit_sleep_ms=0")
 	slog.SetLogLoggerLevel(slog.LevelError + 1) // the tests cause trouble on purpose
 	flag.Parse()
 	if flag.Lookup("test.bench").Value.String() == "" { // a benchmark reports the size of the heap
