@@ -9,7 +9,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/edit"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/format/kind"
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/wal/journal"
 )
 
@@ -94,7 +94,7 @@ const lostVoteNote = "A raft node among them may have lost its vote. It must joi
 func (l dropLine) String() string {
 	if l.Dropped && l.server != "" {
 		return fmt.Sprintf("the server in %s goes on without the records that only its journal had\n"+
-			"Before you start it, run: tidemark verify %s\n", l.server, human.ShellWord(l.server))
+			"Before you start it, run: tidemark verify %s\n", l.server, shellquote.Word(l.server))
 	}
 	if l.Dropped {
 		return fmt.Sprintf("gave up the records that only a journal had for %s\nIf it has logs, run walctl verify on each: "+

@@ -13,7 +13,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/probe"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 )
 
 var fsyncTestCommand = command{
@@ -71,7 +71,7 @@ func (v syncVerdict) String() string {
 	took := probe.Micro(time.Duration(v.Sync))
 	if !v.Real {
 		return fmt.Sprintf("A write with a sync takes %s, as without one. So the sync does nothing, and a power loss takes\n"+
-			"records that were acknowledged. See: walctl doctor %s\n", took, human.ShellWord(v.Dir))
+			"records that were acknowledged. See: walctl doctor %s\n", took, shellquote.Word(v.Dir))
 	}
 	return fmt.Sprintf("A sync takes %s. A writer that waits for each append gets %s durable appends a second, and\n"+
 		"%d writers get %s together, since they share syncs.\n", took, grouped(v.one), v.writers, grouped(v.many))

@@ -9,7 +9,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/transfer"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/format/kind"
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -112,7 +112,7 @@ func (l importedLine) String() string {
 	}
 	if l.Empty > 0 && l.Kind.HasStreams {
 		s += fmt.Sprintf("\nIn this set of streams, the gaps are filled with %s. To see what the streams have lost: "+
-			"walctl verify %s", words.Count(l.Empty, "empty record"), human.ShellWord(l.Dir))
+			"walctl verify %s", words.Count(l.Empty, "empty record"), shellquote.Word(l.Dir))
 	}
 	about := words.For(l.Kind)
 	if l.OldMeta && about.LostMeta != "" {

@@ -41,7 +41,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stage"
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/format/kind"
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -221,7 +221,7 @@ func (t *tool) withRemedy(err error) error {
 		for _, dir := range t.words[1:] {
 			if server := kind.ServerOf(t.fsys, dir); server != "" {
 				return fmt.Errorf("%s was not closed, and its journal is lost. Deal with the journal first. This says how: tidemark verify %s",
-					dir, human.ShellWord(server))
+					dir, shellquote.Word(server))
 			}
 		}
 	case errors.Is(err, codec.ErrNoKeys):

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/internal/testkit/sample"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -94,7 +94,7 @@ func TestUnfinishedRepairOfTheSampleIsUndone(t *testing.T) {
 	t.Chdir(sample.Unpack(t, "unfinished-1", "b194fcf944cd77035ecfe80bd08dd6fb0acad8ecbbe84f958cbf30c053d003c1"))
 	const command = "repair -accept-loss 42-42 -renumber log"
 	for _, line := range []string{"verify log", "repair log", "recover log out", "append log", "backup log copy", "ls log"} {
-		answers(t, vfs.OS(), line, exitError, "walctl repair -accept-loss 42-42 -renumber "+human.ShellWord(must(vfs.OS().Abs(dir)))) // the sample is a copy
+		answers(t, vfs.OS(), line, exitError, "walctl repair -accept-loss 42-42 -renumber "+shellquote.Word(must(vfs.OS().Abs(dir)))) // the sample is a copy
 	}
 	answers(t, vfs.OS(), "repair -accept-loss 42-100 -reuse-lsns log", exitError, "walctl repair -undo log")
 	require.NoError(t, os.CopyFS("other", os.DirFS(dir)))

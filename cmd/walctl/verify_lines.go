@@ -7,7 +7,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/picture"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -163,7 +163,7 @@ func (l choiceLine) String() string {
 	for _, condition := range l.If {
 		s += labelled("Only if", condition.Text)
 	}
-	return s + costOf(l.Choice) + labelled("In", l.In) + labelled("Run", human.ShellCommand(l.Command)) + "\n"
+	return s + costOf(l.Choice) + labelled("In", l.In) + labelled("Run", shellquote.Command(l.Command)) + "\n"
 }
 
 func costOf(c verify.Choice) string {

@@ -50,7 +50,7 @@ var diagram = []row{
 	{"wal/machine", "internal/detach wal wal/internal/chansync wal/internal/inner wal/internal/reserve wal/internal/savewatch wal/streams " +
 		"internal/format/machinefmt segment internal/owner internal/spin internal/vfs internal/warnings"},
 	{"wal/journal", "wal wal/internal/chansync wal/internal/inner wal/internal/redo internal/format/kind " +
-		"internal/format/restoremark recovery segment internal/human internal/owner internal/vfs internal/warnings"},
+		"internal/format/restoremark recovery segment internal/shellquote internal/owner internal/vfs internal/warnings"},
 	{"wal/streams", "internal/format/kind internal/format/restoremark internal/detach wal wal/internal/chansync wal/internal/inner internal/format/codec internal/format/machinefmt " +
 		"internal/format/streamop segment internal/owner internal/spin internal/vfs internal/warnings"},
 	{"wal/waltest", "wal wal/files wal/internal/chansync wal/internal/savewatch internal/vfs internal/vfs/memfs"},
@@ -75,13 +75,13 @@ var diagram = []row{
 	{"wal/internal/chansync", ""},
 	{"internal/testkit/codectest", "internal/format/codec segment"}, // for tests
 	{"internal/format/restoremark", "segment internal/vfs internal/frontfile"},
-	{"internal/format/kind", "internal/human internal/format/codec internal/format/machinefmt internal/owner internal/format/queuefmt internal/format/raftfile internal/format/streamop recovery segment internal/vfs"},
-	{"internal/format/codec", "recovery segment internal/human internal/frontfile"},
+	{"internal/format/kind", "internal/shellquote internal/format/codec internal/format/machinefmt internal/owner internal/format/queuefmt internal/format/raftfile internal/format/streamop recovery segment internal/vfs"},
+	{"internal/format/codec", "recovery segment internal/shellquote internal/frontfile"},
 	{"recovery", "segment internal/vfs internal/unfinished internal/frontfile internal/lineage index"},
 	{"internal/lineage", "internal/frontfile segment"},
 	{"internal/frontfile", "segment internal/vfs"},
 	{"internal/format/holdsfmt", "segment"},
-	{"internal/unfinished", "segment internal/human internal/vfs"},
+	{"internal/unfinished", "segment internal/shellquote internal/vfs"},
 	{"internal/format/machinefmt", "segment"},
 	{"internal/format/queuefmt", "segment"},
 	{"internal/format/raftfile", "segment"},
@@ -98,7 +98,7 @@ var diagram = []row{
 	{"internal/spin", ""},
 	{"internal/detach", ""},
 	{"segment/internal/unhash", ""},
-	{"internal/human", ""},
+	{"internal/shellquote", ""},
 	{"internal/testkit/crashes", "internal/vfs internal/vfs/memfs"}, // for tests
 	{"internal/vfs/vfstest", "internal/vfs"},
 	{"internal/vfs/memfs", "internal/vfs"},
@@ -121,13 +121,13 @@ var diagram = []row{
 //
 // An entry is a package, a package with all packages below it (x/...), or a pattern of file names.
 var restricted = map[string]string{
-	"os":              "internal/vfs/... internal/format/codec/key.go internal/testkit/child internal/human internal/testkit/manual internal/testkit/need internal/testkit/rounds/machine.go internal/testkit/sample internal/testkit/sampledisk internal/testkit/scale internal/testkit/thindisk wal/files wal/archive internal/testkit/combined fuzz/mutants " + programs,
+	"os":              "internal/vfs/... internal/format/codec/key.go internal/testkit/child internal/testkit/manual internal/testkit/need internal/testkit/rounds/machine.go internal/testkit/sample internal/testkit/sampledisk internal/testkit/scale internal/testkit/thindisk wal/files wal/archive internal/testkit/combined fuzz/mutants " + programs,
 	"sync":            "wal/... internal/detach internal/format/codec internal/testkit/codectest internal/spin internal/testkit/storetest internal/testkit/combined internal/testkit/oracle internal/vfs/... fuzz/... " + programs,
 	"sync/atomic":     "wal/... internal/detach internal/format/codec internal/testkit/combined internal/vfs/... fuzz/... index " + programs,
 	"reflect":         "wal/machine/options.go fuzz/... " + programs,
 	"unsafe":          "fuzz/... internal/vfs/*_windows.go internal/vfs/aligned.go internal/vfs/links_linux.go " + programs,
 	"C":               "",
-	"encoding/binary": "examples/... segment internal/frontfile index internal/format/queuefmt internal/format/machinefmt internal/format/codec wal/journal wal/internal/redo internal/format/streamop internal/human segment/internal/unhash internal/vfs/... wal/internal/supply/supply.go internal/format/raftfile internal/testkit/refdecoder",
+	"encoding/binary": "examples/... segment internal/frontfile index internal/format/queuefmt internal/format/machinefmt internal/format/codec wal/journal wal/internal/redo internal/format/streamop segment/internal/unhash internal/vfs/... wal/internal/supply/supply.go internal/format/raftfile internal/testkit/refdecoder",
 
 	"github.com/cespare/xxhash/v2": "segment internal/frontfile fuzz/... internal/format/queuefmt segment/internal/unhash internal/testkit/view internal/testkit/damage internal/testkit/refdecoder",
 	"golang.org/x/sys":             "internal/vfs fuzz/kill/history_linux_test.go",

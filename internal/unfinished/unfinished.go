@@ -15,7 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -54,7 +54,7 @@ func (e *Error) Error() string {
 		return fmt.Sprintf("a backup, a restore or an import to %s runs, or has not finished: wait for it, or run it again", e.Dir)
 	}
 	return fmt.Sprintf("a command that changes %s runs, or has not finished: wait for it, or run it again in %s: %s",
-		e.Dir, human.ShellWord(e.In), human.ShellCommand(e.Command))
+		e.Dir, shellquote.Word(e.In), shellquote.Command(e.Command))
 }
 
 // Among reports whether a directory with these names has the mark.

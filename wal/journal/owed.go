@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/format/kind"
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/redo"
@@ -78,13 +78,13 @@ func (j *Journal) owe(t target, cause error) {
 	path := t.Path(j.root)
 	err := fmt.Errorf("journal: it has records that %s lacks, and keeps them for the next start: %w", path, cause)
 	if errors.Is(cause, fs.ErrNotExist) && kind.IsServer(j.files, j.root) {
-		err = fmt.Errorf("%w; run tidemark verify %s", err, human.ShellWord(j.root))
+		err = fmt.Errorf("%w; run tidemark verify %s", err, shellquote.Word(j.root))
 	} else if errors.Is(cause, fs.ErrNotExist) {
 		err = fmt.Errorf("%w. Put the log back, or give the records up with Journal.Drop or walctl drop on %s", err, filepath.Dir(path))
 	}
 	if vfs.IsUnreadable(cause) { // a write to a part of a page reads that page
 		err = fmt.Errorf("%w: %w: if that lasts, stop the program, replace the file by a copy with zeros for the bytes that cannot be read, "+
-			"as ddrescue makes it, and run walctl repair %s", wal.ErrUnreadable, err, human.ShellWord(filepath.Dir(path)))
+			"as ddrescue makes it, and run walctl repair %s", wal.ErrUnreadable, err, shellquote.Word(filepath.Dir(path)))
 	}
 	j.options.Logger.Error("journal: a segment cannot be written", "err", err)
 	j.mu.Lock()

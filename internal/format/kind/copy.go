@@ -1,9 +1,9 @@
 package kind
 
-import "github.com/tidemark/tidemark/internal/human"
+import "github.com/tidemark/tidemark/internal/shellquote"
 
 // Accept names the step that ends the mark of the log in dir.
-func Accept(dir string) string { return "run: walctl accept " + human.ShellWord(dir) }
+func Accept(dir string) string { return "run: walctl accept " + shellquote.Word(dir) }
 
 // Refusal says what to do if the owner does not start from the marked log in dir.
 func (k *Kind) Refusal(dir string) string {

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/service/internal/auth"
 	"github.com/tidemark/tidemark/service/internal/engine"
 	"github.com/tidemark/tidemark/service/internal/server"
@@ -204,7 +204,7 @@ func (s *settings) curl() string {
 	return words
 }
 
-func quote(text string) string { return human.ShellWord(text) }
+func quote(text string) string { return shellquote.Word(text) }
 
 // builtByGoRun matches the temporary directory and the cache of the go command.
 var builtByGoRun = regexp.MustCompile(`/go-build\d+/|/[0-9a-f]{64}-d/`)

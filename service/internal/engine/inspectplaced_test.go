@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/service/internal/entry"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
@@ -118,7 +118,7 @@ func TestVerifyAndDumpDuringARepair(t *testing.T) {
 		require.Len(t, onA.Findings, 2, "the damage, and the mark")
 		for _, finding := range onA.Findings {
 			require.Contains(t, finding.Advice, "sound majority, it then copies the partition again by itself")
-			require.Contains(t, finding.Advice, fmt.Sprintf("walctl repair %s (for a large batch with -search 1048576, and never with -accept-loss), remove %q", human.ShellWord(onA.Dir), filepath.Dir(onA.Dir)+".damaged"))
+			require.Contains(t, finding.Advice, fmt.Sprintf("walctl repair %s (for a large batch with -search 1048576, and never with -accept-loss), remove %q", shellquote.Word(onA.Dir), filepath.Dir(onA.Dir)+".damaged"))
 		}
 		b.flipBit(3)
 		marked := b.export()

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/internal/testkit/badpage"
 	"github.com/tidemark/tidemark/internal/testkit/need"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -236,7 +236,7 @@ func TestServerGoesOnWithoutItsJournalOnlyOnCommand(t *testing.T) {
 		require.Equal(t, Sound, reports[2].Verdict, "it has never had files")
 		advice := fmt.Sprint(reports[0].Findings)
 		require.Contains(t, advice, "Never put back only a part")
-		require.Contains(t, advice, "walctl drop "+human.ShellWord(r.options.Dir))
+		require.Contains(t, advice, "walctl drop "+shellquote.Word(r.options.Dir))
 		if name == "damaged" {
 			r.obey(advice, `mv [^&]*`)
 		}
@@ -375,7 +375,7 @@ func TestBadSectorCostsOnlyTheOffsetsThatVerifyNames(t *testing.T) {
 
 // dropAsAdvised is the "walctl drop" in the advice of a finding.
 func (r *rig) dropAsAdvised(f Finding, dir string) {
-	require.True(r.t, strings.HasSuffix(f.Advice, "walctl drop "+human.ShellWord(dir)), f.Advice)
+	require.True(r.t, strings.HasSuffix(f.Advice, "walctl drop "+shellquote.Word(dir)), f.Advice)
 	outside := journal.NewOutside(nil)
 	defer outside.Close()
 	_, err := outside.Drop(dir)
@@ -418,5 +418,5 @@ func TestVerifyAdvisesNoRepairWhileTheJournalIsLost(t *testing.T) {
 	reports := r.verifyAll()
 	require.NotContains(t, fmt.Sprint(reports), "walctl repair")
 	r.dropAsAdvised(reports[0].Findings[0], r.options.Dir)
-	require.Contains(t, r.verifyPartition(0).Findings[0].Advice, "walctl repair "+human.ShellWord(r.path("wal")))
+	require.Contains(t, r.verifyPartition(0).Findings[0].Advice, "walctl repair "+shellquote.Word(r.path("wal")))
 }

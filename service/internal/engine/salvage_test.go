@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -72,11 +72,11 @@ func TestAdviceForAMemberNamesTheRepairFirstAndKeepsTheMajority(t *testing.T) {
 			t.Helper()
 			before, _, replaces := strings.Cut(advice, "move its directory away")
 			require.True(t, replaces, advice)
-			require.Contains(t, before, "walctl repair "+human.ShellWord(files.path("wal")))
+			require.Contains(t, before, "walctl repair "+shellquote.Word(files.path("wal")))
 			require.Contains(t, before, "majority")
 		}
 		_, onA := files.verdicts(Sound, Damaged)
-		require.Contains(t, onA.Findings[0].Advice, "walctl repair "+human.ShellWord(files.path("wal")))
+		require.Contains(t, onA.Findings[0].Advice, "walctl repair "+shellquote.Word(files.path("wal")))
 
 		options := a.options
 		options.Dir, options.Disk = files.options.Dir, nil

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/segment"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/logset"
@@ -433,7 +433,7 @@ func TestVerifyNamesTheRepairsOfAList(t *testing.T) {
 	require.Equal(t, Doubtful, r.verifyPartition(0).Verdict)
 
 	require.NoError(t, os.Remove(path))
-	require.Contains(t, r.verifyPartition(1).Findings[0].Advice, "echo rebuild > "+human.ShellWord(path))
+	require.Contains(t, r.verifyPartition(1).Findings[0].Advice, "echo rebuild > "+shellquote.Word(path))
 	require.NoError(t, os.WriteFile(path, []byte("rebuild\n"), 0o600))
 	require.Equal(t, Sound, r.verifyPartition(1).Verdict)
 }

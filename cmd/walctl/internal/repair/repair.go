@@ -20,7 +20,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stage"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/internal/unfinished"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -178,7 +178,7 @@ func (r *repairer) choose(choices []verify.Choice) (*verify.Choice, error) {
 	if r.isTaken() {
 		return nil, r.opts.OnKept(Kept{})
 	}
-	return nil, fmt.Errorf("repair: no record was given up with %s: %v. To see the choices: %s", consent, why, human.ShellCommand(r.log.Command("repair")))
+	return nil, fmt.Errorf("repair: no record was given up with %s: %v. To see the choices: %s", consent, why, shellquote.Command(r.log.Command("repair")))
 }
 
 // isTaken reports whether the last replacement of the log has had the consent of this run.

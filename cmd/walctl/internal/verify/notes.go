@@ -14,7 +14,7 @@ import (
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/raftfile"
 	"github.com/tidemark/tidemark/internal/format/restoremark"
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -36,7 +36,7 @@ func (v *Result) Notes() (n Notes, err error) {
 	}
 	if keys := v.log.Keys; keys.HasKeys() && v.Set == nil && v.unchecked == nil && v.sectors == nil {
 		n.addf("verify has not used the keys. To check them: walctl keys -keys %s %s",
-			human.ShellWord(keys.Path()), human.ShellWord(v.cfg.Dir))
+			shellquote.Word(keys.Path()), shellquote.Word(v.cfg.Dir))
 	}
 	if v.unchecked != nil {
 		n = append(n, content.UncheckedNote(v.unchecked))
@@ -79,7 +79,7 @@ func (v *Result) noteOpen(n *Notes) {
 	case v.Plan == nil:
 		n.addf("Open fails too. Make the file readable, or move it out of the directory if it does not belong to the log. " +
 			"Then run verify again.")
-		n.addf("To save every record that can be read: walctl recover %s OUT", human.ShellWord(v.cfg.Dir))
+		n.addf("To save every record that can be read: walctl recover %s OUT", shellquote.Word(v.cfg.Dir))
 	case v.isDamagedSet():
 		v.noteMark(n)
 		v.Set.note(n)

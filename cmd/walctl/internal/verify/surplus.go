@@ -10,7 +10,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/frontfile"
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -95,7 +95,7 @@ func noteKept(n *Notes, dir string, names []string) (others []string) {
 	n.addf("The program has met damaged records, and kept their bytes in these files: %s", strings.Join(kept, " "))
 	n.addf("The log and its backups do without them, so you may delete them at any time. To repair a flipped bit in one, and print "+
 		"that record: mkdir KEPT && cp %s KEPT/%s; walctl repair -search %d KEPT; walctl cat KEPT LSN",
-		human.ShellWord(filepath.Join(dir, kept[0])), original, segment.MaxData)
+		shellquote.Word(filepath.Join(dir, kept[0])), original, segment.MaxData)
 	n.addf("That repair exits with 2, since such a file has only a part of a log. Ignore its choices. The program has logged the LSN. " +
 		"If it prints no line \"repaired\" about a flipped bit, only a backup has that record.")
 	return others

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 )
@@ -27,7 +27,7 @@ var (
 
 func repairAdvice(dir string) string {
 	return fmt.Sprintf("Stop the server, and run: walctl repair %s\n"+
-		"That undoes a flipped bit. Do not add -accept-loss: it drops all later records too. If the damage stays:\n%s", human.ShellWord(dir), wayBack)
+		"That undoes a flipped bit. Do not add -accept-loss: it drops all later records too. If the damage stays:\n%s", shellquote.Word(dir), wayBack)
 }
 
 // repairAdvice offers no repair of a log for which the journal waits, since walctl refuses to change that log.
@@ -45,14 +45,14 @@ func rebuildAdvice(list *storage.Fileless) string {
 
 // withoutJournalAdvice returns the explicit way to a start without the journal. Its remains must make room for a new one.
 func (d *directory) withoutJournalAdvice() string {
-	command := "walctl drop " + human.ShellWord(d.Path)
+	command := "walctl drop " + shellquote.Word(d.Path)
 	names, _ := d.List(d.JournalDir()) // the problem has that error
 	if slices.ContainsFunc(names, func(name string) bool { return name == segment.FrontName || filepath.Ext(name) == segment.Ext }) {
 		aside := d.JournalDir() + ".old"
 		for exists(aside) {
 			aside += ".old"
 		}
-		command = fmt.Sprintf("mv %s %s && %s", human.ShellWord(d.JournalDir()), human.ShellWord(aside), command)
+		command = fmt.Sprintf("mv %s %s && %s", shellquote.Word(d.JournalDir()), shellquote.Word(aside), command)
 	}
 	return "Or go on without the journal. Only the logs that this report names as not closed may lose records. New records\n" +
 		"reuse their offsets, and transactions may be torn.\n" +
@@ -61,7 +61,7 @@ func (d *directory) withoutJournalAdvice() string {
 
 // dropAdvice is for one log that is separated from records in a journal.
 func dropAdvice(dir string) string {
-	return fmt.Sprintf("%s\nOr give up those records: walctl drop %s", restoreAdvice, human.ShellWord(dir))
+	return fmt.Sprintf("%s\nOr give up those records: walctl drop %s", restoreAdvice, shellquote.Word(dir))
 }
 
 // unknownAdvice is for the files of a log or a partition that the meta log lacks.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/service/compact"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/logs"
@@ -86,14 +86,14 @@ func flaws(on wal.FS, dir string, plan *recovery.Plan) (found []Finding) {
 			Verdict: Doubtful, Problem: plan.Report.CutPath + " ends in an interrupted write, or in damaged records",
 			Advice: fmt.Sprintf("If a server is running, verify again. After a crash this is common, and the next start cuts that end off.\n"+
 				"If the disk has damaged acknowledged records there, they are lost, and new ones reuse their offsets.\n"+
-				"Before that start, run: walctl repair %s", human.ShellWord(dir)),
+				"Before that start, run: walctl repair %s", shellquote.Word(dir)),
 		})
 	}
 	repairs, _ := recovery.FindRepairs(recovery.Config{FS: on, Dir: dir}, 0) // examine has read the same files
 	for _, repair := range repairs {
 		found = append(found, Finding{
 			Verdict: Doubtful, Problem: fmt.Sprintf("%s at %d: %s", repair.Path, repair.Offset, repair.Damage),
-			Advice: fmt.Sprintf("No record is lost. When the server is stopped, run: walctl repair %s", human.ShellWord(dir)),
+			Advice: fmt.Sprintf("No record is lost. When the server is stopped, run: walctl repair %s", shellquote.Word(dir)),
 		})
 	}
 	return found

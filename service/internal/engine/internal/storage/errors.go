@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/service/internal/entry"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
@@ -86,12 +86,12 @@ var damagedSegment = regexp.MustCompile(`\b(meta|journal|logs[/\\]\d+[/\\][\d.]+
 // written, so the member keeps its promises. Any step that drops entries would break them.
 func (d *Dir) MemberAdvice(problem string) string {
 	dir, name := d.Path, cmp.Or(d.Name, d.Identity().Name)
-	steps := []string{"Keep this member stopped, and keep its directory. This lists all damage: tidemark verify " + human.ShellWord(dir)}
+	steps := []string{"Keep this member stopped, and keep its directory. This lists all damage: tidemark verify " + shellquote.Word(dir)}
 	replace := "To replace it"
 	if found := damagedSegment.FindStringSubmatch(problem); found != nil {
 		replace = "If the damage stays, replace the member. To do so"
 		steps = append(steps,
-			"First try the repair, which undoes a flipped bit and loses nothing: walctl repair "+human.ShellWord(filepath.Join(dir, found[1])),
+			"First try the repair, which undoes a flipped bit and loses nothing: walctl repair "+shellquote.Word(filepath.Join(dir, found[1])),
 			fmt.Sprintf(`If it prints "repaired", and ends with "sound" or "torn", remove %q if that exists, and start the member.`, filepath.Join(dir, damagedFile)))
 	}
 	return strings.Join(append(steps,
@@ -126,7 +126,7 @@ func (d *Dir) repairSteps(at Location, problem string) string {
 	repair := "undo the move or the unmount that has taken its files (never use a copy)"
 	if found := damagedSegment.FindStringSubmatch(problem); found != nil && !lostFile.MatchString(problem) {
 		repair = fmt.Sprintf("run walctl repair %s (for a large batch with -search 1048576, and never with -accept-loss)",
-			human.ShellWord(filepath.Join(d.Path, found[1])))
+			shellquote.Word(filepath.Join(d.Path, found[1])))
 	}
 	return fmt.Sprintf("stop %s, %s, remove %q if that exists, and start it", cmp.Or(d.Name, d.Identity().Name), repair, at.DamageMark())
 }

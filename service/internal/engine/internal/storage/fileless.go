@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/service/internal/gate"
 	"github.com/tidemark/tidemark/service/reason"
@@ -126,7 +126,7 @@ func (f *Fileless) Flaw(n, partitions int, at Location) *FilelessFlaw {
 
 // RebuildCommand returns the command by which an operator says that the partitions without files are empty.
 func (f *Fileless) RebuildCommand() string {
-	return fmt.Sprintf("echo %s > %s", rebuildWord, human.ShellWord(f.path()))
+	return fmt.Sprintf("echo %s > %s", rebuildWord, shellquote.Word(f.path()))
 }
 
 // LacksFiles reports whether a partition certainly has neither data nor a write-ahead log.

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/service/compact"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/entry"
@@ -108,7 +108,7 @@ func (d *Dir) lostIdentity(cause error) error {
 	if id := d.idInMetaLog(); id != "" {
 		data, _ := json.Marshal(Identity{Format: singleFormat, ServerID: id}) // it has only numbers and strings
 		return reason.New(reason.Corrupt, "%w. That loses no record. Stop the server, and run: echo %s > %s\nThen start the server",
-			cause, human.ShellWord(string(data)), human.ShellWord(filepath.Join(d.Path, identityFile)))
+			cause, shellquote.Word(string(data)), shellquote.Word(filepath.Join(d.Path, identityFile)))
 	}
 	return reason.New(reason.Corrupt, "%w. If it is a member of a cluster, and a majority runs without it, move its directory away, "+
 		"start it on an empty one without --bootstrap, and run tidemark members replace with its name. "+

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/shellquote"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -123,7 +123,7 @@ func (d *Dir) LossNotice() string {
 				root = d.Path
 			}
 			return fmt.Sprintf("%s; tidemark verify lists all such losses. Once the clients are reset, end this notice with: find -L %s -name %s -exec rm {} +",
-				loss, human.ShellWord(root), lossName)
+				loss, shellquote.Word(root), lossName)
 		}
 	}
 	return ""
