@@ -38,7 +38,9 @@ func TestAdviceForALogOfAServerIsItsOwnVerify(t *testing.T) {
 		require.Contains(t, out, "tidemark verify ")
 		require.NotContains(t, out, "-accept-loss")
 	}
-	require.NoError(t, os.Remove("data/server.json"))
+	require.NoError(t, os.Rename("data/server.json", "data/server-migrating.json"))
+	require.Contains(t, walctl(vfs.OS(), "", "repair", partitionDir).out, "tidemark verify ")
+	require.NoError(t, os.Remove("data/server-migrating.json"))
 	require.Contains(t, walctl(vfs.OS(), "", "repair", partitionDir).out, "-accept-loss", "for any other log")
 }
 

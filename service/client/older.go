@@ -9,8 +9,8 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// During an upgrade, a cluster has members whose default is a stale read. So the client always says
-// what it wants. Such a member refuses that. The client then makes it catch up, and asks it again.
+// During an upgrade, a cluster has members of the release 1a442383, whose default is a stale read. So the client
+// always says what it wants. Such a member refuses that. The client then makes it catch up, and asks it again.
 
 // mayBeOlder reports whether a server may have refused a field or a value that it does not know.
 func mayBeOlder(err error) bool { return err != nil && reasonOfRPC(err) == reason.Invalid }
@@ -24,10 +24,6 @@ func (l *Log) catchUp(ctx context.Context, s *server) error {
 		ReadUncommitted: l.uncommitted || l.consistency != pb.Consistency_CONSISTENCY_LINEARIZABLE, // waits for no transaction
 	}
 	_, err := s.GetOffsets(ctx, request)
-	if mayBeOlder(err) { // it has no transactions
-		request.ReadUncommitted = false
-		_, err = s.GetOffsets(ctx, request)
-	}
 	return err
 }
 

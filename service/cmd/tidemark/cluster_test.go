@@ -114,12 +114,12 @@ func TestStatusSaysWhyAClusterStands(t *testing.T) {
 		noMajority:          {{Live: true}, {Id: "b"}, {Live: true, Learner: true}},
 		`c does not answer; start the promoted member, or choose another with "tidemark promote NAME"`: {{Live: true}, {Live: true}, {Id: "c", Promoted: true}},
 	} {
-		require.Equal(t, want, strings.Join(clusterProblems(&client.Status{LeaderId: "a", Members: members}), "; "))
+		require.Equal(t, want, strings.Join(clusterProblems(&client.Status{LeaderId: "a", MetaVoters: 3, Members: members}), "; "))
 	}
 }
 
 func TestSlowMembersAreNoLostMajority(t *testing.T) {
-	status := &client.Status{LeaderId: "a", Members: []*client.Member{{Id: "a", Live: true}, {Id: "b", Slow: true, Promoted: true}, {Id: "c"}}}
+	status := &client.Status{LeaderId: "a", MetaVoters: 3, Members: []*client.Member{{Id: "a", Live: true}, {Id: "b", Slow: true, Promoted: true}, {Id: "c"}}}
 	want := []string{"b answers slowly: check its load, its disk and the network", "c does not answer"}
 	require.Equal(t, want, clusterProblems(status))
 	require.Regexp(t, `b .* SLOW .*\nc .* DOWN`, memberTable(status))

@@ -148,7 +148,7 @@ func (i *interrupter) Write(p []byte) (int, error) {
 }
 
 func TestToleranceCountsTheVotersOfTheMetaLogAndThePlacedLogs(t *testing.T) {
-	status := new(client.Status)
+	status := &client.Status{MetaVoters: 5}
 	for range 7 {
 		status.Members = append(status.Members, &client.Member{Leads: 1, Replicas: 7})
 	}

@@ -30,7 +30,6 @@ const (
 
 	MemberLimit       = rosters.MaxMembers          // voters and learners of a cluster together
 	MaxReplicas       = logs.MaxReplicas            // the highest replication factor
-	MaxGroupName      = consumers.MaxName           // bytes in the name of a consumer group
 	MaxOffsetMetadata = consumers.MaxOffsetMetadata // bytes in the metadata of a committed offset
 	DefaultMaxRecord  = logset.DefaultMaxRecord     // bytes in the key, the value and the headers of a record
 	DefaultMaxBatch   = logset.DefaultMaxBatch      // bytes of a Kafka batch whose records may be larger than that

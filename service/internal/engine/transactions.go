@@ -34,11 +34,8 @@ const (
 	TransactionBehind          = transactors.Behind
 )
 
-// The limits of transactions.
-const (
-	MaxTransactionTimeout = transactors.MaxTimeout
-	TransactionalIDLife   = transactors.Life // after its last use
-)
+// TransactionalIDLife is how long a transactional id stays after its last use.
+const TransactionalIDLife = transactors.Life
 
 // TransactionsOf returns the transactions of an engine.
 func TransactionsOf(e *Engine) *Transactions { return e.transactions }

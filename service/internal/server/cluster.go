@@ -117,7 +117,7 @@ func (a api) Promote(ctx context.Context, req *pb.PromoteRequest) (*pb.PromoteRe
 	}
 	answer := &pb.PromoteResponse{Status: status}
 	for _, loss := range losses {
-		if loss.Uncovered { // an older client would print it as a loss from offset 0 on
+		if loss.Uncovered {
 			answer.Uncovered = append(answer.Uncovered, loss)
 		} else {
 			answer.Losses = append(answer.Losses, loss)

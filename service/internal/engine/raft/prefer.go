@@ -113,7 +113,7 @@ func (l *Loop) Claim(groups []uint64) {
 				g.pin.request(l.clock.now)
 			}
 			if !g.leadership.Here {
-				g.try(func() { g.requestTransfer(g.Self) })
+				g.try(g.requestLead)
 			}
 		}
 	})

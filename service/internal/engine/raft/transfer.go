@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"math"
 	"math/bits"
-	"slices"
 
 	etcd "go.etcd.io/raft/v3"
 )
@@ -35,23 +34,10 @@ func (d *diskLag) skip(ticks int) { *d <<= ticks }
 
 func (d *diskLag) isTooHigh() bool { return bits.OnesCount64(uint64(*d)<<(64-lateWindow)) >= lateLimit }
 
-// Transfer asks the leaders of all groups to hand over to a member.
-func (l *Loop) Transfer(to uint64) {
-	l.run(func() {
-		for _, g := range slices.Clone(l.groups) { // try may remove a group
-			if voter := g.members.voterOn(to); voter != 0 && g.leadership.Leader != to {
-				l.touch(g)
-				g.try(func() { g.requestTransfer(voter) })
-			}
-		}
-	})
-}
-
-func (g *Group) requestTransfer(to uint64) {
-	if g.leader == g.Self {
-		g.transfer(to)
-	} else {
-		g.node.TransferLeader(to) // raft passes it on to the leader
+// requestLead asks the leader to hand over to this replica.
+func (g *Group) requestLead() {
+	if g.leader != g.Self {
+		g.node.TransferLeader(g.Self) // raft passes it on to the leader
 	}
 }
 

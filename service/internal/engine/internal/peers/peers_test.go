@@ -99,7 +99,7 @@ func TestOnlyAnAdmittedPacketReachesRaft(t *testing.T) {
 
 func TestRefusalOfAHelloNamesTheFlagToCheck(t *testing.T) {
 	for name, want := range map[string]string{"b": "check --data", "c": "check --name and --peer-listen"} {
-		hello := &peerpb.Hello{ClusterId: "cluster", From: &pb.Peer{Id: 1}, ToId: 2, ToName: name, ToServerId: "another"}
+		hello := &peerpb.Hello{ClusterId: "cluster", From: listed(1), ToId: 2, ToName: name, ToServerId: "another"}
 		require.ErrorContains(t, newBench(t, 2, Options{}).Admit(hello), want)
 	}
 }

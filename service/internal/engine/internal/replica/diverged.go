@@ -30,7 +30,7 @@ const (
 // It keeps voting, since its copy may be the right one.
 func (p *Replica) Suspend(others []string) {
 	err := reason.New(reason.NotLeader, "%s is not served on %s: %w here and on %s, and no majority confirms either. %s. "+
-		"Start and upgrade all voters. If that does not help, stop the member whose records you give up, and replace it",
+		"Start all voters. If that does not help, stop the member whose records you give up, and replace it",
 		p.Name, p.host.Peers.Self().Name, ErrDiverged, strings.Join(others, " and "), likelyCause)
 	p.state.Lock()
 	if p.hasStopped() || p.refusal() != nil {
