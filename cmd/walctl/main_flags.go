@@ -12,7 +12,9 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v3"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/archiving"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/internal/localpath"
 )
 
 // The usages of -keys.
@@ -116,11 +118,14 @@ func parseSize(text string) (int64, error) {
 	if err != nil || size > math.MaxInt64 {
 		return 0, errors.New("want a size below 8EiB, such as 4096, 10MB or 1MiB")
 	}
+	if size < 1000 && strings.Contains(text, ".") { // 500.000 would be 500 bytes, and 0.5 no limit
+		return 0, errors.New("the size is below 1kB: write a whole number of bytes, or a larger unit")
+	}
 	return int64(size), nil
 }
 
 // checkFlags refuses an empty flag, which is most often a variable that is not set. A command would take it for no flag.
-// It also refuses a URL in the place of a path. words are those of the command line.
+// It also refuses a path that is not on this machine. words are those of the command line.
 func checkFlags(c *cli.Command, words []string) error {
 	for _, f := range c.Flags {
 		name := f.Names()[0]
@@ -130,8 +135,8 @@ func checkFlags(c *cli.Command, words []string) error {
 			isEmpty = f.IsSet() && (slices.Contains(words, "-"+name+"=") || slices.Contains(words, "--"+name+"="))
 		case *cli.StringFlag:
 			isEmpty = f.IsSet() && *f.Destination == ""
-			if f.TakesFile && isURL(*f.Destination) {
-				return fmt.Errorf("-%s %w", name, errURL)
+			if err := localpath.Check(*f.Destination); err != nil && f.TakesFile {
+				return fmt.Errorf("-%s: %w", name, err)
 			}
 		}
 		if isEmpty {
@@ -149,17 +154,12 @@ func (c *command) checkArgs(args []string) error {
 	names := strings.Fields(c.args)
 	for i, arg := range args {
 		name := strings.Trim(names[min(i, len(names)-1)], "[].")
-		switch {
-		case arg == "":
+		if arg == "" {
 			return fmt.Errorf("%s is empty, want: %s", name, c.usage())
-		case isURL(arg) && name != "STORE":
-			return fmt.Errorf("%s %w", name, errURL)
+		}
+		if err := localpath.Check(arg); err != nil && (name != "STORE" || !archiving.IsURL(arg)) {
+			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	return nil
 }
-
-// errURL does not repeat the URL, which may have a password.
-var errURL = errors.New("is a URL, want a path on this machine")
-
-func isURL(path string) bool { return strings.Contains(path, "://") }

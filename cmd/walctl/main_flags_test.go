@@ -31,7 +31,7 @@ func TestEveryNumberOfEveryCommandIsDecimal(t *testing.T) {
 				require.NoError(t, f.Set("", text), "%s %s", c.name, f)
 				require.Equal(t, want, fmt.Sprint(f.Get()), "%s %s", c.name, f)
 			}
-			for _, text := range []string{"1,5", "1,5GB", "1,5d", "0x10", "9EiB"} {
+			for _, text := range []string{"1,5", "1,5GB", "1,5d", "0x10", "9EiB", "0.5"} {
 				require.Error(t, f.Set("", text), "%s %s: %s", c.name, f, text)
 			}
 			numbers++
@@ -95,4 +95,15 @@ func TestNoCommandTakesAnEmptyValue(t *testing.T) {
 		}
 	}
 	require.Empty(t, must(fsys.List(".")))
+}
+
+func TestNoCopyForAnotherMachineLandsOnThisOne(t *testing.T) {
+	fsys := threeSegments(t)
+	for _, command := range []string{"backup", "export", "archive"} {
+		for place, cause := range map[string]string{"nas:/copy": "HOST:/PATH", "~/copy": "expands ~"} {
+			r := walctl(fsys, "", command, dir, place)
+			require.Equal(t, exitError, r.exit, "%s %s", command, place)
+			require.Contains(t, r.errors, cause)
+		}
+	}
 }

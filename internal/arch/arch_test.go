@@ -99,6 +99,7 @@ var diagram = []row{
 	{"internal/detach", ""},
 	{"segment/internal/unhash", ""},
 	{"internal/shellquote", ""},
+	{"internal/localpath", ""},
 	{"internal/testkit/crashes", "internal/vfs internal/vfs/memfs"}, // for tests
 	{"internal/vfs/vfstest", "internal/vfs"},
 	{"internal/vfs/memfs", "internal/vfs"},

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/localpath"
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/internal/backup"
 	"github.com/tidemark/tidemark/service/internal/engine"
@@ -28,7 +29,7 @@ func openStore(ctx context.Context, place string) (archive.Store, error) {
 	case strings.HasPrefix(strings.ToLower(place), "s3:/"):
 		return openBucket(ctx, place)
 	}
-	if err := checkLocal(place); err != nil {
+	if err := localpath.Check(place); err != nil {
 		return nil, fmt.Errorf("want a directory or s3://BUCKET/PREFIX: %w", err)
 	}
 	return archive.Dir(place), nil

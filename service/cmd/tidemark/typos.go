@@ -1,10 +1,8 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"reflect"
 	"regexp"
 	"runtime"
@@ -15,12 +13,13 @@ import (
 	"github.com/agnivade/levenshtein"
 	"github.com/alecthomas/kong"
 
+	"github.com/tidemark/tidemark/internal/localpath"
 	"github.com/tidemark/tidemark/service/internal/auth"
 )
 
 // This file catches input that would be misread without a word.
 
-// checkPaths applies checkLocal to each path of a command.
+// checkPaths applies localpath.Check to each path of a command.
 func checkPaths(command *kong.Node) error {
 	values := slices.Clone(command.Positional)
 	for _, f := range command.Flags {
@@ -30,24 +29,9 @@ func checkPaths(command *kong.Node) error {
 		if kind := v.Tag.Get("predictor"); kind != "dir" && kind != "file" {
 			continue
 		}
-		if err := checkLocal(v.Target.String()); err != nil && !v.Tag.Has("store") {
+		if err := localpath.Check(v.Target.String()); err != nil && !v.Tag.Has("store") {
 			return fmt.Errorf("%s: %w", v.ShortSummary(), err)
 		}
-	}
-	return nil
-}
-
-// checkLocal refuses a URL, HOST:/PATH and ~/PATH. Each would become a directory below the working one.
-// The error does not quote the path, since a URL may have a password.
-func checkLocal(path string) error {
-	first, _, _ := strings.Cut(path, "/")
-	switch {
-	case strings.Contains(path, "://"):
-		return errors.New("got a URL, want a path on this machine")
-	case strings.HasSuffix(first, ":") && filepath.VolumeName(path) == "":
-		return errors.New("got HOST:/PATH, want a path on this machine. If you mean one, write ./ before it")
-	case first == "~":
-		return errors.New("only a shell expands ~: write the path in full. If you mean a directory with that name, write ./ before it")
 	}
 	return nil
 }

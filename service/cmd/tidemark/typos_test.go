@@ -19,9 +19,6 @@ func TestAPlaceOnAnotherHostIsNoDirectory(t *testing.T) {
 	} {
 		tidemark(args...).fails(t, exitError, cause)
 	}
-	for _, path := range []string{"./nas:/srv", "./~/tidemark", "db-2026-01-31T12:00"} {
-		require.NoError(t, checkLocal(path))
-	}
 	left, err := os.ReadDir(".")
 	require.NoError(t, err)
 	require.Empty(t, left)

@@ -18,9 +18,9 @@ import (
 // OpenStore returns the store at where.
 func OpenStore(ctx context.Context, fsys vfs.FS, where string) (archive.Store, error) {
 	switch {
-	case !isURL(where) && logdir.Dir{FS: fsys, Path: where}.Has(segment.FrontName):
+	case !IsURL(where) && logdir.Dir{FS: fsys, Path: where}.Has(segment.FrontName):
 		return nil, fmt.Errorf("%s has a log, want a STORE with an archive", where)
-	case !isURL(where):
+	case !IsURL(where):
 		return archive.Dir(where), nil
 	case strings.Contains(where, "@") && strings.HasPrefix(strings.ToLower(where), "s3:"): // no message may repeat a password
 		return nil, errors.New("STORE has an @: put the credentials into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
@@ -31,8 +31,8 @@ func OpenStore(ctx context.Context, fsys vfs.FS, where string) (archive.Store, e
 	return openBucket(ctx, where)
 }
 
-// isURL reports whether text is a URL. s3:/bucket is one too, so that a typing error puts no archive on the local disk.
-func isURL(text string) bool {
+// IsURL reports whether text is a URL. s3:/bucket is one too, so that a typing error puts no archive on the local disk.
+func IsURL(text string) bool {
 	return strings.Contains(text, "://") || strings.HasPrefix(strings.ToLower(text), "s3:")
 }
 

@@ -28,14 +28,14 @@ const lastUpload = 10 * time.Second
 
 // Upload adds the durable records of the log to the archive at where. last is the last LSN of the log afterwards.
 func Upload(ctx context.Context, log content.Log, where string, o UploadOptions) (s archive.Status, last wal.LSN, err error) {
-	if !isURL(where) && isWithin(log.FS, where, log.Path) {
+	if !IsURL(where) && isWithin(log.FS, where, log.Path) {
 		return s, 0, fmt.Errorf("archive: got the STORE %s, want one outside the log in %s", where, log.Path)
 	}
 	store, err := OpenStore(ctx, log.FS, where)
 	if err != nil {
 		return s, 0, err
 	}
-	if !isURL(where) {
+	if !IsURL(where) {
 		store = archive.SharedDir(where, o.Perm)
 	}
 	l, err := wal.Open(log.Path, &wal.Options{FS: log.FS, ReadOnly: true, Codec: keyring.AsStored})
