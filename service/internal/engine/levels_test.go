@@ -140,7 +140,7 @@ func TestHellosAndRostersHaveWhatTheLastReleaseReads(t *testing.T) {
 	})
 }
 
-func TestMembersThatAreListedAsOlderFindOneAnotherAtNewAddresses(t *testing.T) {
+func TestMembersUpgradeAStoredRoster(t *testing.T) {
 	withFleet(t, 2, func(f *fleet) {
 		a, b := f.nodes[0], f.nodes[1]
 		_, err := a.mode.Decide(func(c *catalog.Catalog) (*pb.Command, error) {
@@ -148,7 +148,6 @@ func TestMembersThatAreListedAsOlderFindOneAnotherAtNewAddresses(t *testing.T) {
 			for _, p := range r.Members {
 				p.Level = 0
 			}
-			r.Members[1].PeerAddress = "gone"
 			return rosters.NextVersion(r), nil
 		})
 		require.NoError(t, err)

@@ -276,6 +276,7 @@ func TestMigrationWaitsForAServerWithoutAJournal(t *testing.T) {
 	require.NoError(t, err)
 	_, err = Open(r.options)
 	require.ErrorContains(t, err, "another server is using")
+	require.NotContains(t, r.names("data"), journalName, "the directory has changed under the other server")
 	require.NoError(t, older.Close())
 	r.open()
 	require.Equal(t, 5, r.Identity().Format)

@@ -132,6 +132,27 @@ func TestAThirdMemberPassesOnANewAddress(t *testing.T) {
 	require.Equal(t, []uint64{1, 2}, b.Live(), "only its own hello makes it live")
 }
 
+func TestMembersThatAreListedAsOlderMeetByAGreeting(t *testing.T) {
+	a, b := newBench(t, 1, Options{}), newBench(t, 2, Options{})
+	stored := &pb.Roster{Members: []*pb.Peer{listed(1), listed(2)}}
+	stored.Members[0].PeerAddress = "before its move"
+	for _, p := range stored.Members {
+		p.Level = 0
+	}
+	a.SetRoster(stored)
+	b.SetRoster(stored)
+
+	a.Ping(nil)
+	require.Zero(t, a.sent["b"].Hello.ToId)
+	require.NoError(t, b.Receive(a.sent["b"]))
+	require.Equal(t, []uint64{2}, b.Live(), "a greeting makes no member live")
+	require.NoError(t, a.Receive(b.sent["a"]))
+	require.Equal(t, []uint64{1, 2}, a.Live())
+	a.Ping(nil)
+	require.NoError(t, b.Receive(a.sent["b"]))
+	require.Equal(t, []uint64{1, 2}, b.Live())
+}
+
 func TestNewPartitionsMustFitTheWeakestMember(t *testing.T) {
 	b, c := newBench(t, 2, Options{}), &pb.LogCommand{Log: "x", Config: new(pb.LogConfig)}
 	require.NoError(t, b.hears(3, func(h *peerpb.Hello) { h.Room = &peerpb.Room{NewPartitions: 5} }))

@@ -65,10 +65,8 @@ func (d *Dir) migrate(old Identity) error {
 }
 
 // postponeMigration lets the server run in its old format. If that has no journal, each log syncs for itself.
+// The attempt may have left the new format in the file. Its journal then exists, and stays empty.
 func (d *Dir) postponeMigration(old Identity, cause error) error {
-	if now, _ := d.ReadIdentity(); now.Format != old.Format { // server.json is replaced, but not durably
-		return cause
-	}
 	if !old.HasJournal() {
 		err := d.Close()
 		d.journal = nil
