@@ -393,19 +393,19 @@ type Command_SetRoster struct {
 }
 
 type Command_FreeNames struct {
-	FreeNames *ProducerNames `protobuf:"bytes,16,opt,name=free_names,json=freeNames,proto3,oneof"` // only if all members know it: see Hello.frees_names
+	FreeNames *ProducerNames `protobuf:"bytes,16,opt,name=free_names,json=freeNames,proto3,oneof"`
 }
 
 type Command_SetPlacements struct {
-	SetPlacements *Placements `protobuf:"bytes,17,opt,name=set_placements,json=setPlacements,proto3,oneof"` // only with Roster.places
+	SetPlacements *Placements `protobuf:"bytes,17,opt,name=set_placements,json=setPlacements,proto3,oneof"`
 }
 
 type Command_ChangeMembers struct {
-	ChangeMembers *MembersChange `protobuf:"bytes,18,opt,name=change_members,json=changeMembers,proto3,oneof"` // only with Roster.level 1
+	ChangeMembers *MembersChange `protobuf:"bytes,18,opt,name=change_members,json=changeMembers,proto3,oneof"`
 }
 
 type Command_ChangeTransactor struct {
-	ChangeTransactor *TransactorChange `protobuf:"bytes,19,opt,name=change_transactor,json=changeTransactor,proto3,oneof"` // only with Roster.level 2
+	ChangeTransactor *TransactorChange `protobuf:"bytes,19,opt,name=change_transactor,json=changeTransactor,proto3,oneof"`
 }
 
 func (*Command_CreateLog) isCommand_Command() {}
