@@ -21,12 +21,8 @@ func (t *tool) root() *cli.Command {
 		Writer:      t.out.stdout,
 		ErrWriter:   t.out.stderr,
 
-		EnableShellCompletion: true,
-		ConfigureShellCompletionCommand: func(c *cli.Command) {
-			c.Hidden = false
-			c.Category = aboutWalctl
-			c.Description += "\nThe script for bash needs the package bash-completion."
-		},
+		EnableShellCompletion:           true,
+		ConfigureShellCompletionCommand: configureCompletion,
 
 		Commands:       t.commands(),
 		Action:         t.refuseRoot,
