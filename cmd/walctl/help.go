@@ -34,7 +34,7 @@ A duration needs a unit, as in 500ms, 90s, 15m, 12h, 7d, 1d6h or 2w. A day has 2
 
 A time has the form of RFC 3339, as in 2026-01-31T12:00:00Z or 2026-01-31T13:00:00.250+01:00.
 
-A path is on this machine. A URL, HOST:/PATH and ~/PATH are refused. Only a STORE may be
+A path is on this machine. A URL, HOST:PATH and ~/PATH are refused. Only a STORE may be
 s3://BUCKET/PREFIX.
 
 Text may begin with a byte-order mark, and may then be in UTF-16. Its lines may end in CRLF.

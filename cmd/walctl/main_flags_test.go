@@ -100,7 +100,7 @@ func TestNoCommandTakesAnEmptyValue(t *testing.T) {
 func TestNoCopyForAnotherMachineLandsOnThisOne(t *testing.T) {
 	fsys := threeSegments(t)
 	for _, command := range []string{"backup", "export", "archive"} {
-		for place, cause := range map[string]string{"nas:/copy": "HOST:/PATH", "~/copy": "expands ~"} {
+		for place, cause := range map[string]string{"nas:/copy": "HOST:PATH", "~/copy": "expands ~"} {
 			r := walctl(fsys, "", command, dir, place)
 			require.Equal(t, exitError, r.exit, "%s %s", command, place)
 			require.Contains(t, r.errors, cause)
