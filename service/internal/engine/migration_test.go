@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/testkit/sample"
 	"github.com/tidemark/tidemark/internal/testkit/scale"
 	"github.com/tidemark/tidemark/service/internal/entry"
 	"github.com/tidemark/tidemark/wal"
@@ -235,6 +236,39 @@ func (s oldServer) withBallast() waltest.Image {
 	d := s.stored.Disk()
 	replaceFile(s.t, d, "data/ballast", make([]byte, 1<<20))
 	return d.State().Newest()
+}
+
+// The sample has a directory with server-migrating.json for each older format. Its server has started on a full disk.
+// It has then got room, stored one more record and a modern group, and was killed.
+func TestStoredPostponedMigrationsEnd(t *testing.T) {
+	t.Parallel()
+	stored := sample.Unpack(t, "0f9b647a-migrating", "576a123f30a994773edcda745aa0f57e0d55d0162fdf16aa47fcd1e677363685")
+	for format, want := range map[int]int{1: 5, 2: 6, 3: 5, 4: 6} {
+		synctest.Test(t, func(t *testing.T) {
+			dir := filepath.Join(stored, fmt.Sprint(format))
+			r := &rig{t: t, options: Options{Dir: dir, Name: "a", Reserve: -1}}
+			if format%2 == 0 {
+				r.options.Cluster = &Cluster{Network: link{newFleet(t), "a"}, PeerAddress: "a"}
+			}
+			require.NoError(t, CheckDirectory(r.options))
+			reports, err := Verify(ctx, dir, nil, func(_, _ int64) {})
+			require.NoError(t, err)
+			require.EqualValues(t, oldRecords+1, reports[1].Next)
+			for _, report := range reports {
+				require.Equal(t, Sound, report.Verdict, "%+v", report)
+			}
+			require.FileExists(t, filepath.Join(dir, migratingName))
+
+			r.open()
+			require.Equal(t, want, r.Identity().Format)
+			require.FileExists(t, filepath.Join(dir, identityName))
+			require.NoFileExists(t, filepath.Join(dir, migratingName))
+			time.Sleep(5 * time.Second) // for the elections
+			r.holds(0, oldRecords+1)
+			require.Equal(t, "g: ann", groupsText(r.Engine))
+			r.fill(1, 1)
+		})
+	}
 }
 
 func TestOfflineCommandsMigrateNothing(t *testing.T) {
