@@ -27,24 +27,36 @@ const (
 	exampleFile = `(^|/)example[^/]*_test\.go$`
 )
 
+// serverPackage matches the imports with which a helper of the release's examples starts a server. They are internal now.
+var serverPackage = regexp.MustCompile(`/service/((auth|engine|server)")`)
+
 // examplesPass returns a guard that runs the examples of a part: ".", "adapter" or "service".
 func examplesPass(part string) guard {
 	return func(t *testing.T, release tree) (broken []string) {
 		overlay := "-overlay=" + overlayExamples(t, release)
 		for _, dir := range release.part(part).modules(t) {
 			module := path.Join(part, dir)
-			if packages := examplePackages(t, release.part(module)); len(packages) > 0 {
+			if packages := testable(work.part(module), examplePackages(t, release.part(module))); len(packages) > 0 {
 				broken = append(broken, failures(t, work.part(module), append(packages, overlay, "-run", quickTests))...)
 			}
 		}
 		if part == "." {
 			t.Run("all of kv", func(t *testing.T) {
 				need.Night(t, "the tests of a release's examples/kv kill processes at real times")
-				broken = append(broken, failures(t, work, []string{"./examples/kv/...", overlay})...)
+				packages := slices.DeleteFunc(testable(work, examplePackages(t, release)), func(pkg string) bool {
+					return !strings.HasPrefix(pkg, "./examples/kv")
+				})
+				broken = append(broken, failures(t, work, append(packages, overlay))...)
 			})
 		}
 		return broken
 	}
+}
+
+// testable leaves out the internal packages whose directory is gone, since a test cannot run without one. They are
+// still compiled, as a part of their example program.
+func testable(module tree, packages []string) []string {
+	return slices.DeleteFunc(packages, func(pkg string) bool { return strings.Contains(pkg, "/internal/") && !module.has(pkg) })
 }
 
 // examplePackages returns the packages with examples in a module, except for those of nested modules.
@@ -97,8 +109,13 @@ func overlayExamples(t *testing.T, release tree) string {
 	// The helpers of tests may change freely, so the examples get those of their release.
 	ownHelpers := strings.NewReplacer("internal/testkit/", "internal/releasedkit/")
 	names := release.files(t, programFile+`|^internal/testkit/.*\.go$`)
-	for _, name := range append(names, withHelpers(t, release, release.files(t, exampleFile))...) {
-		write(t, files.path(name), ownHelpers.Replace(read(t, release.path(name))))
+	examples := release.files(t, exampleFile)
+	for _, name := range append(names, withHelpers(t, release, slices.Clone(examples))...) {
+		text := ownHelpers.Replace(read(t, release.path(name)))
+		if !slices.Contains(names, name) && !slices.Contains(examples, name) {
+			text = serverPackage.ReplaceAllString(text, "/service/internal/$1")
+		}
+		write(t, files.path(name), text)
 		replace[work.path(ownHelpers.Replace(name))] = files.path(name)
 	}
 	text, err := json.Marshal(struct{ Replace map[string]string }{replace})
