@@ -74,8 +74,8 @@ func TestSealIsWrittenBehindTheDurableOpeningOfTheNext(t *testing.T) {
 	_, states := m.taken()
 	at := states[len(states)-1] // the seal is the last thing written to it
 	k := l.on(worst(at))
-	require.Greater(t, len(k.Segments()), 1)
-	require.Equal(t, uint64(2), k.Segments()[1].ID)
+	require.Greater(t, len(k.Segments()), 1, "the next segment is not durable")
+	require.Equal(t, uint64(2), k.Segments()[1].ID, "the next segment is not durable")
 	require.False(t, k.Segments()[0].Sealed)
 	require.GreaterOrEqual(t, k.LastLSN(), k.Segments()[1].First)
 	require.True(t, l.openAgain().Segments()[0].Sealed)
