@@ -103,7 +103,7 @@ func TestOnlyWhatACrashCanTouchIsRead(t *testing.T) {
 	require.Equal(t, []LSN{1, 10}, []LSN{p.Report.First, p.Report.Last})
 	require.Equal(t, []string{segment.Name(5), segment.Name(9), "FRONT"}, names())
 
-	p, err = Examine(Config{FS: fsys, Dir: "log", Full: true})
+	_, err = Examine(Config{FS: fsys, Dir: "log", Full: true})
 	require.NoError(t, err)
 	require.Len(t, names(), 7)
 	_, err = Examine(Config{FS: fsys, Dir: "log", Mode: Paranoid})

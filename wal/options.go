@@ -364,7 +364,7 @@ func (c *Options) limits() intake.Limits {
 }
 
 func (c *Options) space() supply.Space {
-	return supply.Space{First: c.FirstSegmentSize, GrowTo: min(c.GrowTo, c.SegmentSize), KeepFree: c.KeepFree, Headroom: owner.HeadroomOf(c), NoZeros: c.NoZeros}
+	return supply.Space{First: c.FirstSegmentSize, GrowTo: min(c.GrowTo, c.SegmentSize), KeepFree: c.KeepFree, Headroom: owner.HeadroomOf(&c.headroom), NoZeros: c.NoZeros}
 }
 
 // checkSizes returns an error that names the first size that is out of range.
