@@ -9,8 +9,8 @@ replace (
 
 require (
 	github.com/dustin/go-humanize v1.1.0
-	github.com/tidemark/tidemark v0.0.0-20270109210932-7fb789cce93b
-	github.com/tidemark/tidemark/adapter/compress v0.0.0-20270109210932-7fb789cce93b
+	github.com/tidemark/tidemark v0.0.0-20270109213642-dfa0492eecfe
+	github.com/tidemark/tidemark/adapter/compress v0.0.0-20270109213642-dfa0492eecfe
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/collector/component v1.72.0
 	go.opentelemetry.io/collector/component/componentstatus v0.166.0

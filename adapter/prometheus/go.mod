@@ -6,7 +6,7 @@ replace github.com/tidemark/tidemark => ../..
 
 require (
 	github.com/prometheus/client_golang v1.24.1
-	github.com/tidemark/tidemark v0.0.0-20270109210932-7fb789cce93b
+	github.com/tidemark/tidemark v0.0.0-20270109213642-dfa0492eecfe
 	github.com/stretchr/testify v1.12.1
 )
 
