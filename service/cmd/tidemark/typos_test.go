@@ -13,8 +13,8 @@ func TestAPlaceOnAnotherHostIsNoDirectory(t *testing.T) {
 		"--data: got a URL":      {"config", "check", "--data", "s3://b"},
 		"PREFIX: got a URL":      {"backup", "gs://b/p"},
 		"<file>: got a URL":      {"keys", "add", "new/https://host/keys"},
-		"PREFIX: got HOST:PATH": {"backup", "me@nas:/srv"},
-		"--data: got HOST:PATH": {"restore", "saved", "--data", "nas:/srv"},
+		"PREFIX: got HOST:PATH":  {"backup", "me@nas:/srv"},
+		"--data: got HOST:PATH":  {"restore", "saved", "--data", "nas:/srv"},
 		"only a shell expands ~": {"config", "check", "--data", "~/tidemark"},
 	} {
 		tidemark(args...).fails(t, exitError, cause)
