@@ -16,7 +16,8 @@ func (p *Plan) decide(f facts, damage *segment.CorruptError) action {
 	p.Report.Rows = append(p.Report.Rows, r.label)
 	if r.action == actRefuse {
 		e := *damage
-		if e.Reason = r.why; damage.Reason != "" {
+		e.Reason = r.why
+		if damage.Reason != "" {
 			e.Reason += ": " + damage.Reason
 		}
 		p.corrupt(&e)

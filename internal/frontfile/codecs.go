@@ -19,7 +19,8 @@ func (f Front) encodeCodecs(b []byte) {
 }
 
 func decodeCodecs(b []byte) (all segment.Codec, key segment.KeyID) {
-	if all = segment.Codec(b[frtIncompat]>>codecsShift) & allCodecs; all&segment.CodecEncrypted != 0 {
+	all = segment.Codec(b[frtIncompat]>>codecsShift) & allCodecs
+	if all&segment.CodecEncrypted != 0 {
 		key = segment.KeyID(binary.LittleEndian.Uint32(b[frtKey:]))
 	}
 	return all, key

@@ -42,7 +42,8 @@ func (t *Table) measureRoom(p *raft.Policy, g storage.Gauge, known bool, trouble
 	if !proto.Equal(own, t.mu.room) {
 		t.mu.room = own
 	}
-	if t.mu.fullFor++; own.Disk != peerpb.Room_FULL {
+	t.mu.fullFor++
+	if own.Disk != peerpb.Room_FULL {
 		t.mu.fullFor = 0
 	}
 	t.mu.shortFor++
@@ -102,7 +103,8 @@ func (t *Table) judge(voters, live []uint64) *outlook {
 			continue
 		}
 		disk := t.roomOf(id).GetDisk()
-		if up++; disk != peerpb.Room_ROOMY {
+		up++
+		if disk != peerpb.Room_ROOMY {
 			short = append(short, t.peer(id).GetName())
 		} else if id == t.Self().Id {
 			roomySelf = 1
