@@ -49,6 +49,9 @@ var statusLines = []statusLine{
 	{Regexp: regexp.MustCompile(`^log .* has no leader: start `)},
 	{Regexp: regexp.MustCompile(`^log .* is damaged on .*\. It copies the partition again `)},
 
+	// A member says this beside the line above, if a lost replica had records in the journal. It ends with that replica.
+	{Regexp: regexp.MustCompile(`^journal: it has records that data/logs/.* lacks, .*: file does not exist; run tidemark verify data$`)},
+
 	// addMembersForRoom and freeDisks obey these.
 	{Regexp: waitsForRoom},
 	{Regexp: regexp.MustCompile(`^the move of .* waits for room on .*: free space$`)},
