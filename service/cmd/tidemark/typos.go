@@ -127,7 +127,7 @@ func unknownVariables(environ []string) (names []string) {
 		if otherVariable.MatchString(entry) || slices.Contains(knownVariables(), name) {
 			continue
 		}
-		if strings.HasPrefix(name, "TIDEMARK_") || misspelt(name) {
+		if strings.HasPrefix(name, variablePrefix) || misspelt(name) {
 			names = append(names, name)
 		}
 	}
@@ -136,11 +136,20 @@ func unknownVariables(environ []string) (names []string) {
 
 var knownVariables = sync.OnceValue(func() []string { return variablesOf(reflect.TypeFor[commands]()) })
 
-// misspelt reports whether a name is close to the variable of a flag.
+const (
+	variablePrefix = "TIDEMARK_"
+	mostTypos      = 2 // characters that are added, dropped or changed
+)
+
+// misspelt reports whether a name is close to the variable of a flag, which has the prefix.
 func misspelt(name string) bool {
-	return slices.ContainsFunc(knownVariables(), func(known string) bool {
-		return levenshtein.ComputeDistance(strings.ToUpper(name), known) <= 2
-	})
+	name = strings.ToUpper(name)
+	// Each command checks the whole environment, so one comparison rules most names out. A typo that shifts the head counts twice.
+	head := name[:min(len(name), len(variablePrefix))]
+	if levenshtein.ComputeDistance(head, variablePrefix) > 2*mostTypos {
+		return false
+	}
+	return slices.ContainsFunc(knownVariables(), func(known string) bool { return levenshtein.ComputeDistance(name, known) <= mostTypos })
 }
 
 // variablesOf returns the variables of the flags in a part of the grammar.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -36,4 +37,18 @@ func TestOnlyTheServerRefusesAScriptsOwnVariable(t *testing.T) {
 	tidemark("config", "check", "--data", t.TempDir()).fails(t, exitError, "TIDEMARK_WORKSPACE has no effect")
 	t.Setenv("TIDEMARK_SEVRER", "x")
 	require.Contains(t, tidemark("version").stderr, "TIDEMARK_SEVRER has no effect")
+}
+
+func TestTwoTyposInThePrefixOfAnyVariableAreFound(t *testing.T) {
+	for _, known := range knownVariables() {
+		rest, hasPrefix := strings.CutPrefix(known, variablePrefix)
+		if !hasPrefix {
+			require.Regexp(t, "^KUBERNETES_", known, "no person types those")
+			continue
+		}
+		for _, head := range []string{"DEMARK_", "TIDEMAR", "MYTIDEMARK_", "TIEDMARK_", "tdemark-"} {
+			require.True(t, misspelt(head+rest), head+rest)
+		}
+		require.False(t, misspelt("MY_"+known), known)
+	}
 }
