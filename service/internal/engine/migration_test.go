@@ -227,7 +227,9 @@ func TestAnOldDirectoryStartsAndTrimsOnAFullDisk(t *testing.T) {
 		s.crash()
 		s.migrates(s.disk, oldRecords-1)
 		s.start()
-		s.hasGroups("g: ann")
+		s.awaitLead(func() bool { return s.Coordinator().Here })
+		require.NoError(t, s.Barrier(ctx)) // a member applies its meta log after the start
+		require.Equal(t, "g: ann", groupsText(s.Engine))
 	})
 }
 
