@@ -74,7 +74,7 @@ func (a *actor) regret() {
 		return
 	}
 	kind := "demotions cancelled"
-	if a.oneIn(3) {
+	if !a.oneIn(3) { // few drains get as far as the cancellation
 		kind = "drains cancelled"
 		if a.rebalance("drains", &pb.RebalanceRequest{Drain: voters[i].name}) != nil {
 			return
