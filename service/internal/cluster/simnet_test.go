@@ -99,6 +99,9 @@ func (s *sim) deliver(to *simServer, packet engine.Packet) {
 func (p *process) Call(ctx context.Context, to *pb.Peer, req *peerpb.PeerRequest) (*peerpb.PeerResponse, error) {
 	s, answer := p.sim, make(chan *peerpb.PeerResponse, 1)
 	s.post(p, to.PeerAddress, func() {
+		if p.ended() { // a select decides whether an ending process still calls, so that must draw no number
+			return
+		}
 		s.spawn(func(a *actor) { answer <- a.carry(p, s.at(to.PeerAddress), req) })
 	})
 	select {
