@@ -88,6 +88,7 @@ func TestRepairSavesWhatItWritesOver(t *testing.T) {
 	b := read(t, fsys, path(1))
 	zero(t, fsys, path(1), 0, 2048)
 	r := walctl(fsys, "", "repair", dir)
+	require.Regexp(t, savedBytesIn, r.out, "the repair names no copy")
 	name := savedBytesIn.FindStringSubmatch(r.out)[1]
 	require.Contains(t, string(read(t, fsys, name)), `{"file":"0000000000000001.seg","offset":0,"old":"AAAA`)
 	require.Equal(t, b, read(t, fsys, path(1)))
