@@ -306,6 +306,7 @@ func TestReadOnlyLogTakesBackWhatIsCut(t *testing.T) {
 		l := open(t, Options{FS: fsys}).fill(10)
 		v = l.viewOn(mem)
 		defer v.close()
+		synctest.Wait() // the background reads full too
 		full = true
 		require.ErrorIs(t, second(l.AppendBatch(newBatch(make([]string, 10)...))), ErrNoSpace)
 		later()

@@ -320,6 +320,7 @@ func TestFailedSyncOfACutIsPoison(t *testing.T) {
 			}
 			return do(int(c.Size))
 		})}).fill(2)
+		synctest.Wait() // the background reads full too
 		full = true
 		err := second(l.Append(make([]byte, 100)))
 		require.ErrorIs(t, err, ErrUnknownOutcome)

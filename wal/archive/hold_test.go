@@ -261,15 +261,14 @@ func TestUploadsGoOnWhileTheMarkCannotBeStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t, newBucket(), "a")
 		m.open()
-		full := true
 		m.disk.Fail(waltest.Fault{Err: syscall.ENOSPC, Sticky: true, Match: func(c waltest.Call) bool {
-			return full && c.Op == waltest.Create && holdmark.IsName(c.Name[len(logDir)+1:])
+			return c.Op == waltest.Create && holdmark.IsName(c.Name[len(logDir)+1:])
 		}})
 		m.start()
 		m.churn()
 		require.ErrorIs(t, m.upload(), syscall.ENOSPC)
 		require.Len(t, m.Segments(), 1)
-		full = false
+		m.disk.Heal()
 		m.ok(m.upload())
 		m.kill()
 		m.open()
