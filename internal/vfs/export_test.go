@@ -37,5 +37,3 @@ func (w *Watched) IsArmed() bool {
 	defer w.mu.Unlock()
 	return w.armed
 }
-
-func (d *descriptors) CloseIdle() { d.closeIdle() }

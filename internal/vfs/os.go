@@ -36,7 +36,7 @@ const (
 // descriptors that the process may have.
 func OS() FS { return system }
 
-var system = newPool(osFS{}, sync.OnceValue(func() int { return min(max(16, osDescriptors()/4), 512) }))
+var system = newSharedPool(osFS{}, sync.OnceValue(func() int { return min(max(16, osDescriptors()/4), 512) }))
 
 // OSWithPerm is like [OS], but new files in a [LockedDir] get the permissions perm, before the umask.
 // Their owner may always read and write them. If perm is 0, it returns OS().

@@ -25,7 +25,13 @@ type Pool struct {
 // NewPool returns a Pool of files in base. It keeps at most that many files open, unless more are
 // in use.
 func NewPool(base FS, most int) *Pool {
-	return newPool(base, func() int { return most })
+	return newPool(base, func() int { return most }, func() mutex { return make(chanMutex, 1) })
+}
+
+// newSharedPool returns a Pool for the whole process. Its files have a sync.Mutex, since each bubble
+// of testing/synctest may close the idle files of all others. A chanMutex would then end the process.
+func newSharedPool(base FS, most func() int) *Pool {
+	return newPool(base, most, func() mutex { return new(sync.Mutex) })
 }
 
 // NewStrictPool is NewPool for more written files than descriptors. To stay within most, it also
@@ -44,8 +50,8 @@ func NewStrictPool(base FS, most int) *Pool {
 // IdleDescriptors returns how many idle files the Pool of [OS] keeps open.
 func IdleDescriptors() int { return system.most() }
 
-func newPool(base FS, most func() int) *Pool {
-	return &Pool{base, &descriptors{most: most, turn: make(chan struct{}, 1)}}
+func newPool(base FS, most func() int, newMutex func() mutex) *Pool {
+	return &Pool{base, &descriptors{most: most, newMutex: newMutex, turn: make(chan struct{}, 1)}}
 }
 
 // List implements [FS].
@@ -68,7 +74,7 @@ func (p *Pool) Open(name string, mode Mode) (File, error) {
 }
 
 func (p *Pool) file(name string, mode Mode, open func() (File, error)) (File, error) {
-	f := &pooledFile{pool: p, mode: mode, name: name, mu: make(mutex, 1), syncing: make(mutex, 1)}
+	f := &pooledFile{pool: p, mode: mode, name: name, mu: p.newMutex(), syncing: p.newMutex()}
 	err := p.withOne(func() (err error) {
 		f.base, err = open()
 		return err
@@ -123,8 +129,9 @@ func (d *pooledDir) Close() error { return d.lock.Close() }
 // descriptors are the files of a Pool that are open now. The Pool closes them by the clock
 // algorithm: a hand goes round, and closes a file that was not used since its last visit.
 type descriptors struct {
-	most   func() int // how many idle files stay open
-	strict bool       // see NewStrictPool
+	most     func() int   // how many idle files stay open
+	newMutex func() mutex // for a file
+	strict   bool         // see NewStrictPool
 
 	below  *descriptors // of a smaller Pool that has the same files; nil: there is none
 	exempt atomic.Int64 // the open files of the larger Pools above this one
@@ -143,9 +150,6 @@ type descriptors struct {
 const (
 	// An idle file stays open for idleFor, or up to twice as long.
 	idleFor = time.Second
-
-	// Times that are so far apart are of two clocks. That of a bubble begins in the year 2000.
-	otherClock = 365 * 24 * time.Hour
 
 	// Calls wait for a descriptor for maxWait. They try again at least every maxPause.
 	maxWait  = time.Second
@@ -264,15 +268,14 @@ func (d *descriptors) sweepFor(written bool, suspend func(*pooledFile) bool) boo
 
 // use marks f as used.
 func (d *descriptors) use(f *pooledFile) {
-	now := time.Now().UnixNano()
-	f.usedAt.Store(now)
 	f.used.Store(true)
-	d.closeLater(now)
+	d.closeLater()
 }
 
 // closeLater starts the timer of closeIdle, unless it runs. If the clock was set back, it starts
 // another one.
-func (d *descriptors) closeLater(now int64) {
+func (d *descriptors) closeLater() {
+	now := time.Now().UnixNano()
 	next := d.sweep.Load()
 	if (now >= next || next > now+int64(idleFor)) && d.sweep.CompareAndSwap(next, now+int64(idleFor)) {
 		time.AfterFunc(idleFor, d.closeIdle)
@@ -282,23 +285,19 @@ func (d *descriptors) closeLater(now int64) {
 // closeIdle closes the read-only files that were not used since its last call. A file for writing
 // keeps its descriptor until another file needs it. Otherwise the next write may fail, since the
 // sockets of the process may have taken all descriptors.
-//
-// closeIdle also leaves a file that was used on another clock. It belongs to a bubble of testing/synctest, which has
-// its own timer. To take its lock from outside would end the process.
 func (d *descriptors) closeIdle() {
 	d.mu.Lock()
 	open := slices.Clone(d.open)
 	d.mu.Unlock()
-	now := time.Now().UnixNano()
 	again := false
 	for _, f := range open {
 		if f.used.Swap(false) {
 			again = true
-		} else if f.mode == ReadOnly && time.Duration(now-f.usedAt.Load()).Abs() < otherClock {
+		} else if f.mode == ReadOnly {
 			f.suspend(false)
 		}
 	}
 	if again {
-		d.closeLater(now)
+		d.closeLater()
 	}
 }

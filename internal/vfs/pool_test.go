@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
+	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -216,26 +217,45 @@ func TestIdleFilesAreClosed(t *testing.T) {
 	})
 }
 
-// The timer of an earlier test may fire while a later one uses the same Pool in a bubble.
-func TestTimerOutsideABubbleLeavesItsFilesAlone(t *testing.T) {
-	p, tr := pooled(memfs.NewMem(), 100)
-	require.NoError(t, newFile(t, p, "a", "A").Close())
-	opened, swept := make(chan struct{}), make(chan struct{})
-	go func() {
-		<-opened
-		p.CloseIdle() // clears the mark
-		p.CloseIdle()
-		close(swept)
-	}()
-	synctest.Test(t, func(t *testing.T) {
-		f, err := p.Open("a", vfs.ReadOnly)
+// Parallel tests with real files share one Pool, in bubbles or outside.
+func TestOthersMayCloseTheRealFilesOfABubble(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "a")
+	require.NoError(t, newFile(t, vfs.OS(), name, "A").Close())
+	open := func(t *testing.T) vfs.File {
+		f, err := vfs.OS().Open(name, vfs.ReadOnly)
 		require.NoError(t, err)
-		tr.Take()
-		close(opened)
-		<-swept
-		require.Empty(t, tr.Take())
-		require.NoError(t, f.Close())
-	})
+		t.Cleanup(func() { require.NoError(t, f.Close()) })
+		return f
+	}
+	for cause, disturb := range map[string]func(*testing.T){
+		"the timer of another bubble": func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				for range 2 { // at first, the Pool counts on the timer of the other bubble
+					open(t)
+					time.Sleep(3 * time.Second) // the bubble's clock
+				}
+			})
+		},
+		"many files outside of bubbles": func(t *testing.T) {
+			for range 4 * vfs.IdleDescriptors() {
+				open(t)
+			}
+		},
+	} {
+		opened, disturbed := make(chan struct{}), make(chan struct{})
+		go func() {
+			defer close(disturbed)
+			<-opened
+			t.Run(cause, disturb)
+		}()
+		synctest.Test(t, func(t *testing.T) {
+			f := open(t)
+			close(opened)
+			<-disturbed
+			require.True(t, f.(*vfs.PooledFile).Suspended(), cause)
+			require.Equal(t, "A", contentOf(t, f))
+		})
+	}
 }
 
 func TestMostIdleFilesAreClosedAtOnce(t *testing.T) {

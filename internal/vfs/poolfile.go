@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"sync"
 	"sync/atomic"
 )
 
@@ -17,11 +18,10 @@ type pooledFile struct {
 	// users is the number of calls that use base, plus fileOpen while base is open for new calls.
 	// Then a call adds itself without mu, and base stays open until the call subtracts itself.
 	// Without fileOpen, a call needs mu to begin. Adding or removing fileOpen needs mu too.
-	users  atomic.Int64
-	base   File         // nil: closed until the next call
-	used   atomic.Bool  // since the hand of the Pool last came by
-	usedAt atomic.Int64 // when used was set, in nanoseconds since 1970
-	slot   int          // its index in descriptors.open; under descriptors.mu
+	users atomic.Int64
+	base  File        // nil: closed until the next call
+	used  atomic.Bool // since the hand of the Pool last came by
+	slot  int         // its index in descriptors.open; under descriptors.mu
 
 	mu     mutex
 	name   string
@@ -44,14 +44,20 @@ type pooledFile struct {
 	follows atomic.Bool // see SyncsFollow
 }
 
-// mutex is a sync.Mutex made of a channel. Its holder may sleep while it waits for a descriptor,
-// and testing/synctest advances its clock only if the others wait for a channel.
-type mutex chan struct{}
+// mutex is a *sync.Mutex or a chanMutex.
+type mutex interface {
+	sync.Locker
+	TryLock() bool
+}
 
-func (m mutex) Lock()   { m <- struct{}{} }
-func (m mutex) Unlock() { <-m }
+// chanMutex is a mutex made of a channel. Its holder may sleep while it waits for a descriptor or a
+// simulated disk, and testing/synctest advances its clock only if the others wait for a channel.
+type chanMutex chan struct{}
 
-func (m mutex) TryLock() bool {
+func (m chanMutex) Lock()   { m <- struct{}{} }
+func (m chanMutex) Unlock() { <-m }
+
+func (m chanMutex) TryLock() bool {
 	select {
 	case m <- struct{}{}:
 		return true

@@ -348,9 +348,8 @@ func TestMemberStopsIfALaterSyncOfAPartitionFails(t *testing.T) {
 
 // The sample has the formats 3 and 4, of running servers. Only the journals have the last 5 of the 30
 // records in log "a", and the creation of log "b". The other partitions are empty.
-//
-// It is not parallel: real files share a pool of descriptors, which two bubbles must not use at once.
 func TestStoredJournalsOpenWhole(t *testing.T) {
+	t.Parallel()
 	dir := sample.Unpack(t, "5e28d0f3-killed", "97ae7ba0832fc39da2f0bd7aea42b4c416093f0a49535eae3ae2d97850b0bc8a")
 	for _, name := range []string{"single", "member"} {
 		synctest.Test(t, func(t *testing.T) {

@@ -242,9 +242,8 @@ func (s oldServer) withBallast() waltest.Image {
 
 // The sample has a directory with server-migrating.json for each older format. Its server has started on a full disk.
 // It has then got room, stored one more record and a modern group, and was killed.
-//
-// It is not parallel: real files share a pool of descriptors, which two bubbles must not use at once.
 func TestStoredPostponedMigrationsEnd(t *testing.T) {
+	t.Parallel()
 	stored := sample.Unpack(t, "0f9b647a-migrating", "576a123f30a994773edcda745aa0f57e0d55d0162fdf16aa47fcd1e677363685")
 	for format, want := range map[int]int{1: 5, 2: 6, 3: 5, 4: 6} {
 		synctest.Test(t, func(t *testing.T) {
@@ -274,32 +273,23 @@ func TestStoredPostponedMigrationsEnd(t *testing.T) {
 	}
 }
 
-// It is not parallel: real files share a pool of descriptors, which two bubbles must not use at once.
 func TestOfflineCommandsMigrateNothing(t *testing.T) {
-	for format := 1; format <= 4; format++ {
-		for _, hasKeys := range []bool{false, true} {
-			synctest.Test(t, func(t *testing.T) { newOldServer(t, format, hasKeys).staysOffline() })
+	t.Parallel()
+	withOldServers(t, func(t *testing.T, s oldServer) {
+		for name, pass := range passages {
+			options := s.options
+			options.Dir = t.TempDir()
+			copyOut(t, pass(s), "data", options.Dir)
+			before := contentOf(t, options.Dir)
+			require.NoError(t, CheckDirectory(options), name)
+			reports, err := Verify(ctx, options.Dir, options.Codec, func(_, _ int64) {})
+			require.NoError(t, err, name)
+			require.EqualValues(t, oldRecords, reports[1].Next, name)
+			_, err = Dump(ctx, DumpOptions{Dir: options.Dir, Codec: options.Codec, Log: "a"}, func(uint64, wal.LSN, entry.Entry) error { return nil })
+			require.NoError(t, err, name)
+			require.Equal(t, before, contentOf(t, options.Dir), name)
 		}
-	}
-}
-
-// staysOffline checks that the commands for a stopped server change no file, after each passage.
-func (s oldServer) staysOffline() {
-	t := s.t
-	for way, pass := range passages {
-		name := fmt.Sprintf("format %d, keys %v, %s", s.format, s.options.Codec != nil, way)
-		options := s.options
-		options.Dir = t.TempDir()
-		copyOut(t, pass(s), "data", options.Dir)
-		before := contentOf(t, options.Dir)
-		require.NoError(t, CheckDirectory(options), name)
-		reports, err := Verify(ctx, options.Dir, options.Codec, func(_, _ int64) {})
-		require.NoError(t, err, name)
-		require.EqualValues(t, oldRecords, reports[1].Next, name)
-		_, err = Dump(ctx, DumpOptions{Dir: options.Dir, Codec: options.Codec, Log: "a"}, func(uint64, wal.LSN, entry.Entry) error { return nil })
-		require.NoError(t, err, name)
-		require.Equal(t, before, contentOf(t, options.Dir), name)
-	}
+	})
 }
 
 // contentOf returns the files and the directories below dir, by their paths.

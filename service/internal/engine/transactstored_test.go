@@ -16,6 +16,7 @@ import (
 // The id "x" has a commit and 20 aborts in log "a". The runs of the compacted log "c" have two of its commits, with an abort
 // between them. The id "open" has an open transaction in both logs, with an offset of the group "g".
 func storedTransactions(t *testing.T) string {
+	t.Parallel()
 	return sample.Unpack(t, "a33a7fea-transactions", "d3e9c1a99f5ff808d64313527e2c36240ad386d553f69d3a92f75c7cc156abc0")
 }
 
