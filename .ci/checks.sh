@@ -43,12 +43,17 @@ lint_since() {
 # It compiles all that their packages import, once for each system. For a package with the whole server,
 # that takes minutes. So such files belong in small packages.
 lint_other_systems_since() {
-	local system
+	local system checked
 	if git diff --quiet "$1" -- "$2"; then return; fi
-	for system in darwin windows; do
-		GOOS=$system lint_new_lines "$1" "$2" "$(comm -13 <(sources "$2") <(GOOS=$system sources "$2"))"
+	checked=$(sources "$2")
+	for system in windows darwin; do # a file of both needs only the first
+		on_system $system lint_new_lines "$1" "$2" "$(comm -13 <(echo "$checked") <(GOOS=$system sources "$2"))"
+		checked=$(GOOS=$system sources "$2" | sort -u - <(echo "$checked"))
 	done
 }
+
+# on_system SYSTEM COMMAND... lets the command compile for another system. That code never runs, so it is not optimized.
+on_system() { GOOS=$1 GOFLAGS="${GOFLAGS:-} '-gcflags=all=-dwarf=false -N -l'" "${@:2}"; }
 
 # sources DIR lists the Go files of a module for GOOS, with its tests.
 sources() {
@@ -56,13 +61,21 @@ sources() {
 	go list -C "$1" -e -f "{{range .GoFiles}}$each{{range .TestGoFiles}}$each{{range .XTestGoFiles}}$each" ./... | sort
 }
 
+# changed_since COMMIT FILE... lists those files that have changed since the commit, and were not merely moved.
+changed_since() {
+	local names=(git diff --name-only --relative)
+	comm -23 <("${names[@]}" "$1" -- "${@:2}" | sort) <("${names[@]}" --find-renames=100% --diff-filter=R "$1" | sort)
+}
+
 # lint_new_lines COMMIT DIR FILES runs go vet and staticcheck on the packages of those files of a module
 # that have changed since the commit. It ignores the findings of staticcheck in older lines.
 lint_new_lines() (
 	cd "$2"
+	[ -n "$3" ] || return 0
 	mapfile -t files <<<"$3"
-	if [ -z "$3" ] || git diff --quiet "$1" -- "${files[@]}"; then return; fi
-	mapfile -t packages < <(git diff --name-only --relative "$1" -- "${files[@]}" | xargs -n1 dirname | sort -u)
+	changed=$(changed_since "$1" "${files[@]}")
+	[ -n "$changed" ] || return 0
+	mapfile -t packages < <(xargs -n1 dirname <<<"$changed" | sort -u)
 	go vet "${packages[@]/#/./}"
 	findings=$("$work/staticcheck" -fail '' "${packages[@]/#/./}") || fail "staticcheck cannot read $2: $findings"
 	status=0
