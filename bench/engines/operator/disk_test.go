@@ -30,8 +30,6 @@ const listVariable = "OPERATOR_BAD_SECTORS"
 var detours = []struct{ file, old, new string }{
 	{"os.go", "f.File.ReadAt(", "f.readBesideSector("},
 	{"os_notwindows.go", "os.ReadFile(name)", "readFileBesideSector(name)"},
-	// All logs share this timer. In a bubble of synctest, it must not touch the files of another one.
-	{"pool.go", "time.AfterFunc(idleFor, d.closeIdle)", ""},
 	{"../../cmd/walctl/main.go", "runOn(ctx, vfs.OS(),", "runOn(ctx, vfs.Stopping(),"},
 }
 
