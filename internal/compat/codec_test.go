@@ -7,12 +7,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/testkit/need"
 )
 
 // TestCoreReleasesRefuseALogWithACodec lets the walctl of each release without codecs work on an
 // encrypted log, and import its exports. It must name a newer version, and change nothing. A release
 // with codecs must read the log with its keys.
 func TestCoreReleasesRefuseALogWithACodec(t *testing.T) {
+	need.Night(t, "it builds the walctl of each release")
 	t.Chdir(os.TempDir()) // as in runLane
 	data, now := tree{dir: t.TempDir()}, work.part(".").program(t, "walctl")
 	write(t, data.path("keys"), strings.Repeat("1", 64))
