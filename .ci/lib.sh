@@ -29,7 +29,8 @@ set_go_flags() {
 	export GOFLAGS="${GOFLAGS:-} -count=1 -vet=off" # no cached results, and go vet runs only once
 	GOFLAGS+=" '-toolexec=env GOGC=400'"            # a larger heap for the compiler and the linker, but not for the tests
 	GOFLAGS+=" -gcflags=all=-dwarf=false"
-	for large in github.com/aws github.com/cockroachdb; do
+	for large in github.com/{aws,chromedp,cockroachdb,gogo,grafana,hashicorp,nats-io,prometheus/prometheus,twmb/franz-go/pkg/kgo,urfave} \
+		go.opentelemetry.io k8s.io; do
 		GOFLAGS+=" '-gcflags=$large/...=-dwarf=false -l'" # no inlining
 	done
 	export CGO_CFLAGS=-O0 # for the zstd in Pebble

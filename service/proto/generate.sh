@@ -4,8 +4,12 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-messages=$(go tool -n protoc-gen-go)
-services=$(go tool -n protoc-gen-connect-go)
+# go tool would ignore the compiler's flags in GOFLAGS, and so compile the standard library again.
+plugins=$(mktemp -d)
+trap 'rm -r "$plugins"' EXIT
+go build -o "$plugins" google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/v2/cmd/protoc-gen-connect-go
+messages=$plugins/protoc-gen-go
+services=$plugins/protoc-gen-connect-go
 rm -rf gen
 mkdir gen
 protoc -I proto \
