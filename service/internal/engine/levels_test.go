@@ -99,6 +99,7 @@ func TestAnOlderMemberIsRefusedAndGetsOnlyGreetings(t *testing.T) {
 		require.NoError(t, a.TransferLeadership(ctx, a.name))
 		a.fill(1, 1)
 		require.True(t, a.warns(`the release of "c" is `+upgradeStep))
+		time.Sleep(10 * time.Second) // for a greeting: if a was the leader already, hardly any time has passed
 		packets := toC.take()
 		require.NotEmpty(t, packets)
 		for _, p := range packets {
