@@ -21,8 +21,8 @@ $(cat "$work/output")"
 modules=$(git ls-files -- go.mod '*/go.mod' ':!*/testdata/*' | xargs -n1 dirname | LC_ALL=C sort) || fail 'git lists no module: use a clone'
 readonly modules
 
-# set_go_flags sets the flags of the gate and of the night. They are the same, so that both share the
-# compiled packages. With an empty build cache, compiling takes longer than the gate's tests. These flags
+# set_go_flags sets the flags that the gate and the night have in common, so that both share the compiled core
+# and dependencies. With an empty build cache, compiling takes longer than the gate's tests. These flags
 # shorten it, and leave the optimization of our own code as it is.
 set_go_flags() {
 	local large
