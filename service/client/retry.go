@@ -68,6 +68,9 @@ func temporary(err error) bool {
 
 // pause waits for d, or until ctx ends.
 func pause(ctx context.Context, d time.Duration) {
+	if d <= 0 {
+		return // With -race, Go 1.26 can crash if two goroutines of a synctest bubble select on timers that are due.
+	}
 	select {
 	case <-time.After(d):
 	case <-ctx.Done():
