@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -24,7 +25,7 @@ const (
 // Allocate writes zeros. Zero has an effect on ext4 and XFS.
 //
 // On other systems, Sync is os.File.Sync: F_FULLFSYNC on Darwin, FlushFileBuffers on Windows.
-// Allocate writes zeros.
+// Allocate is F_PREALLOCATE on Darwin. Elsewhere, and where that takes no blocks, it writes zeros.
 //
 // Lock is flock of the directory on Unix, and LockFileEx of the file on Windows. On other systems
 // it fails with errors.ErrUnsupported. SyncDir is fsync or FlushFileBuffers of the directory.
@@ -258,6 +259,15 @@ func newOSFile(f *os.File, kind *atomic.Uint64, err error) (File, error) {
 // Renamed implements [File].
 func (f *osFile) Renamed(name string) { f.name = name }
 
+// isStale implements staler.
+func (f *osFile) isStale() bool {
+	_, err := f.File.Stat()
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// errNameless is the error of a file that the system looks for by a name, and does not find.
+var errNameless = fmt.Errorf("%w: %w", ErrRemoved, fs.ErrNotExist)
+
 // Name returns the present name.
 func (f *osFile) Name() string { return f.name }
 
@@ -286,6 +296,9 @@ func (f *osFile) Truncate(size int64) error { return f.named(f.File.Truncate(siz
 
 func (f *osFile) Stat() (Info, error) {
 	fi, err := f.File.Stat()
+	if errors.Is(err, fs.ErrNotExist) { // see staler
+		return Info{}, PathError("stat", f.name, errNameless)
+	}
 	if err != nil {
 		return Info{}, f.named(err)
 	}
@@ -317,6 +330,26 @@ func (f *osFile) Allocate(size int64) error {
 		return nil
 	}
 	return f.allocate(fi, size)
+}
+
+// allocateWith grows the file from one size to another. take asks the system for so many bytes past the end of the file.
+// If it cannot, or if the file lacks the blocks afterwards, zeros take them.
+func (f *osFile) allocateWith(take func(bytes int64) error, from, size int64) error {
+	err := take(size - from)
+	if IsNoSpace(err) {
+		return err
+	}
+	if err != nil {
+		return f.writeZeros(from, size)
+	}
+	if err := f.Truncate(size); err != nil {
+		return err
+	}
+	info, err := f.File.Stat()
+	if err != nil || !isSparse(info) {
+		return f.named(err)
+	}
+	return f.writeZeros(from, size)
 }
 
 // control calls fn with the descriptor and wraps its error.

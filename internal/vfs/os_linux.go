@@ -57,6 +57,8 @@ func (f *osFile) checkNamed() error {
 		s.named = func(fd uintptr) {
 			s.err = statLinks(fd, &s.stat)
 			switch {
+			case s.err == unix.ENOENT: // see staler
+				s.err = errNameless
 			case s.err == unix.ENOSYS, s.err == unix.EPERM: // no such call, or forbidden
 				s.err = nil
 			case s.err == nil && s.stat.Nlink == 0:

@@ -8,11 +8,13 @@ import (
 	"sync"
 )
 
-// allocate writes zeros. That reserves space only if the file system writes in place: not on APFS
-// and ZFS.
-func (f *osFile) allocate(info fs.FileInfo, size int64) error { return f.writeZeros(info.Size(), size) }
+// allocate takes the space from other files. A later write is certain to get it only if the file system
+// writes in place: not on APFS and ZFS.
+func (f *osFile) allocate(info fs.FileInfo, size int64) error {
+	return f.allocateWith(f.preallocate, info.Size(), size)
+}
 
-// Zero does nothing, since allocate has written zeros.
+// Zero does nothing. Either allocate has written zeros, or no measurement says that they help.
 func (f *osFile) Zero(int64, int64) (bool, error) { return false, nil }
 
 // Clear implements [File]. It frees no space.
@@ -81,5 +83,3 @@ func (f *osFile) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func hasNoLinks(string) bool { return false }
-
-func isSparse(fs.FileInfo) bool { return false }

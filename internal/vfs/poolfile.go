@@ -104,7 +104,7 @@ func (f *pooledFile) open() error {
 		return err
 	})
 	if errors.Is(err, fs.ErrNotExist) {
-		return PathError("open", f.name, fmt.Errorf("%w: %w", ErrRemoved, fs.ErrNotExist))
+		return PathError("open", f.name, errNameless)
 	}
 	if err != nil {
 		return err
@@ -223,9 +223,37 @@ func (f *pooledFile) Renamed(name string) {
 	defer f.syncing.Unlock()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.name = name; f.users.Load() >= fileOpen {
-		f.base.Renamed(name)
+	f.name = name
+	if f.users.Load() < fileOpen {
+		return
 	}
+	f.base.Renamed(name)
+	if base, ok := f.base.(staler); ok && base.isStale() {
+		f.renew()
+	}
+}
+
+// A staler is a file whose descriptor may not outlast a rename. On a Windows drive under WSL 2, fstat and
+// ftruncate look for the name by which the file was opened.
+type staler interface{ isStale() bool }
+
+// renew replaces the descriptor of a file without users. If the open fails, the next call tries it again.
+// Requires syncing and mu.
+func (f *pooledFile) renew() {
+	if !f.users.CompareAndSwap(fileOpen, 0) {
+		return
+	}
+	err := f.base.Close()
+	f.base = nil
+	f.pool.remove(f)
+	if f.written.Load() != f.durable.Load() {
+		f.owed.Add(1)   // so Sync opens the file
+		if err != nil { // the writes may be lost, and the new descriptor would not report that
+			f.lost = err
+			f.failed.Store(true)
+		}
+	}
+	_ = f.open()
 }
 
 // ReadAt implements [File].

@@ -1,3 +1,5 @@
+//go:build darwin || linux
+
 package vfs
 
 import (
