@@ -2,21 +2,46 @@
 package shellquote
 
 import (
-	"path/filepath"
+	"runtime"
 	"strings"
 )
 
 // Word returns text as one word of a command that a person pastes into a shell. The verb %q is not enough for that,
-// since a shell expands $ and ` between double quotes.
+// since a shell expands $ and ` between double quotes. On Windows the shell is cmd.exe or PowerShell.
 func Word(text string) string {
-	needsQuotes := func(r rune) bool {
-		isLetterOrDigit := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r > 0x7f
-		return !isLetterOrDigit && r != filepath.Separator && !strings.ContainsRune("/:._-+,@%=", r)
+	if runtime.GOOS == "windows" {
+		return windowsWord(text)
 	}
-	if text != "" && !strings.ContainsFunc(text, needsQuotes) {
+	return posixWord(text)
+}
+
+func posixWord(text string) string {
+	if isPlain(text, "/:._-+,@%=") {
 		return text
 	}
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+// windowsWord quotes for both cmd.exe and PowerShell. They have only double quotes in common, between which each expands
+// other characters. A word with one of those is quoted for PowerShell alone.
+func windowsWord(text string) string {
+	switch {
+	case isPlain(text, `\/:._-+=`):
+		return text
+	case strings.ContainsAny(text, "\"$`%\n"):
+		return "'" + strings.ReplaceAll(text, "'", "''") + "'"
+	}
+	last := text[len(strings.TrimRight(text, `\`)):] // a single backslash would escape the quote
+	return `"` + text + last + `"`
+}
+
+// isPlain reports whether text is a word of letters, digits and those signs.
+func isPlain(text, signs string) bool {
+	needsQuotes := func(r rune) bool {
+		isLetterOrDigit := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r > 0x7f
+		return !isLetterOrDigit && !strings.ContainsRune(signs, r)
+	}
+	return text != "" && !strings.ContainsFunc(text, needsQuotes)
 }
 
 // Command joins the words of a command, each as [Word] returns it.
