@@ -61,7 +61,8 @@ type Key = codec.Key
 //
 // The file is in UTF-8, with or without a byte-order mark. Its lines end in LF or CRLF.
 //
-// The function syncs the file, so that a power loss does not take a new key. It reads a pipe only once.
+// The function syncs the file, so that a power loss does not take a new key. On Windows that needs the right to write
+// to the file. The function reads a pipe only once.
 func KeyFile(path string) func() ([]Key, error) { return codec.KeyFile(path) }
 
 // Compressor compresses records. It is safe for concurrent use, and has these methods:

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"runtime"
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -43,11 +42,7 @@ func syncCopied(fsys FS, path string) error {
 	if filepath.Base(path) == segment.LockName || !vfs.IsRegular(fsys, path) {
 		return nil
 	}
-	mode := vfs.ReadOnly // an overlay file system would copy a file that is opened for writing
-	if runtime.GOOS == "windows" {
-		mode = vfs.ReadWrite
-	}
-	file, err := fsys.Open(path, mode)
+	file, err := fsys.Open(path, vfs.ModeToSync())
 	if filepath.Ext(path) != segment.Ext && (errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)) {
 		return nil
 	}

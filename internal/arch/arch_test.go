@@ -76,7 +76,7 @@ var diagram = []row{
 	{"internal/testkit/codectest", "internal/format/codec segment"}, // for tests
 	{"internal/format/restoremark", "segment internal/vfs internal/frontfile"},
 	{"internal/format/kind", "internal/shellquote internal/format/codec internal/format/machinefmt internal/owner internal/format/queuefmt internal/format/raftfile internal/format/streamop recovery segment internal/vfs"},
-	{"internal/format/codec", "recovery segment internal/shellquote internal/frontfile"},
+	{"internal/format/codec", "recovery segment internal/shellquote internal/vfs internal/frontfile"},
 	{"recovery", "segment internal/vfs internal/unfinished internal/frontfile internal/lineage index"},
 	{"internal/lineage", "internal/frontfile segment"},
 	{"internal/frontfile", "segment internal/vfs"},

@@ -21,6 +21,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"runtime"
 	"syscall"
 	"time"
 )
@@ -46,6 +47,15 @@ const (
 	// ReadWrite allows everything.
 	ReadWrite
 )
+
+// ModeToSync returns the mode in which to open a file only for its Sync. Windows needs the right to write.
+// Elsewhere that does harm: an overlay file system would copy the file.
+func ModeToSync() Mode {
+	if runtime.GOOS == "windows" {
+		return ReadWrite
+	}
+	return ReadOnly
+}
 
 // FS is a file system. Its methods may be called concurrently, and keep no argument. Each method
 // may return any error of the system. Callers can test with errors.Is for those that are named

@@ -9,8 +9,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -78,11 +80,33 @@ func readDurable(path string) (data []byte, regular bool, err error) {
 		return nil, false, err
 	}
 	data, err = io.ReadAll(io.LimitReader(file, maxKeyFile+1))
-	_ = file.Sync()
-	if dir, err := os.Open(filepath.Dir(path)); err == nil {
-		_, _ = dir.Sync(), dir.Close()
+	regular = info.Mode().IsRegular()
+	if regular {
+		_ = syncWithName(vfs.OS(), path)
 	}
-	return data, info.Mode().IsRegular(), err
+	return data, regular, err
+}
+
+// syncWithName syncs the file at path, and the directory that has it. That is another one if path is a link.
+func syncWithName(fsys vfs.FS, path string) error {
+	err := syncFile(fsys, path)
+	for _, dir := range slices.Compact([]string{filepath.Dir(path), filepath.Dir(vfs.RealPath(fsys, path))}) {
+		err = errors.Join(err, fsys.SyncDir(dir))
+	}
+	return err
+}
+
+func syncFile(fsys vfs.FS, path string) error {
+	file, err := fsys.Open(path, vfs.ModeToSync())
+	if err != nil {
+		return err
+	}
+	defer file.Close()                     // nothing was written to it
+	if err := file.Acquire(); err != nil { // a pool does not sync a file that it has closed
+		return err
+	}
+	defer file.Release()
+	return file.Sync()
 }
 
 // parseKeys returns the keys in a file. No error quotes the file.

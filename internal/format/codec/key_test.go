@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 var (
@@ -92,4 +94,18 @@ func FuzzKeyFile(f *testing.F) {
 		require.NotEqual(t, err == nil, len(keys) == 0)
 		require.LessOrEqual(t, 64*len(keys), len(data))
 	})
+}
+
+func TestSystemAcceptsTheSyncsOfAKeyFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "keys")
+	require.NoError(t, os.WriteFile(path, []byte(one), 0o600))
+	var synced []string
+	watched := vfs.Wrap(vfs.OS(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
+		if c.Op == vfs.Sync || c.Op == vfs.SyncDir {
+			synced = append(synced, c.Name)
+		}
+		return do(int(c.Size))
+	})
+	require.NoError(t, syncWithName(watched, path))
+	require.Subset(t, synced, []string{path, filepath.Dir(path)})
 }
