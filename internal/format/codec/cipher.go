@@ -62,6 +62,16 @@ func KeyOfFile(stored []byte) segment.KeyID {
 	return segment.KeyOf(segment.Codec(stored[0]), stored[1:])
 }
 
+// keyring is a [ring]. Through an interface, only a program that calls [New] links the encryption.
+type keyring interface {
+	reload(accept func([]Key) error) error
+	find(id segment.KeyID) (Key, error)
+	ids() []segment.KeyID
+	newest() segment.KeyID
+	encrypt(dst, associated, data []byte) []byte
+	decrypt(dst, associated, stored []byte) ([]byte, error)
+}
+
 // ring has the keys of a Codec. It never forgets one, so a read cannot lose its key.
 type ring struct {
 	supply func() ([]Key, error)
@@ -79,6 +89,20 @@ type ring struct {
 		askedAt time.Time              // by a reader, for any id
 		err     error                  // of that call
 	}
+}
+
+func newRing(supply func() ([]Key, error)) *ring {
+	r := &ring{supply: supply}
+	r.mu.missed = map[segment.KeyID]bool{}
+	return r
+}
+
+// ids returns the ids of the keys of the last reload that has succeeded.
+func (r *ring) ids() []segment.KeyID { return slices.Clone(*r.listed.Load()) }
+
+// newest returns the id of the key that encrypts.
+func (r *ring) newest() segment.KeyID {
+	return segment.KeyOf(segment.CodecEncrypted, r.writer.Load().head[:])
 }
 
 // subkey is a key with a salt.

@@ -37,7 +37,7 @@ const MaxExpanded = 64 << 20
 type Codec struct {
 	compressor  Compressor    // nil: it cannot read compressed data
 	method      segment.Codec // of compressor
-	keys        *ring         // nil: it does not encrypt
+	keys        keyring       // nil: it does not encrypt
 	acceptPlain bool
 
 	visible func(meta []byte) int // see ForLog; may be nil
@@ -55,8 +55,7 @@ func New(keys func() ([]Key, error), compressor Compressor, acceptPlain bool) (*
 		}
 	}
 	if keys != nil {
-		c.keys = &ring{supply: keys}
-		c.keys.mu.missed = map[segment.KeyID]bool{}
+		c.keys = newRing(keys)
 	}
 	return c, c.Reload()
 }
@@ -147,7 +146,7 @@ func (c *Codec) KeyIDs() []segment.KeyID {
 	if !c.Encrypts() {
 		return nil
 	}
-	return slices.Clone(*c.keys.listed.Load())
+	return c.keys.ids()
 }
 
 // Overhead returns the most bytes that c adds to a record.
@@ -183,7 +182,7 @@ func (c *Codec) Key() segment.KeyID {
 	if !c.Encrypts() {
 		return 0
 	}
-	return segment.KeyOf(segment.CodecEncrypted, c.keys.writer.Load().head[:])
+	return c.keys.newest()
 }
 
 // Admit returns the meta of the log that plan describes, or an error if c does not fit that log.

@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -41,10 +42,16 @@ func IsName(name string) bool { return strings.HasPrefix(name, prefix) }
 
 // parse returns the zero Mark for a damaged name.
 func parse(name string) (m Mark) {
-	id, numbers, _ := strings.Cut(strings.TrimPrefix(name, prefix), "-")
-	m.ID = id
-	_, err := fmt.Sscanf(numbers, "%d-%d-%d-%d", &m.Version, &m.From, &m.Length, &m.Most)
-	if err != nil || m.Most < 0 || m.Name() != name {
+	parts := strings.Split(strings.TrimPrefix(name, prefix), "-")
+	if len(parts) != 5 {
+		return Mark{}
+	}
+	m.ID = parts[0]
+	m.Version, _ = strconv.ParseUint(parts[1], 10, 64)
+	m.From, _ = strconv.ParseUint(parts[2], 10, 64)
+	m.Length, _ = strconv.ParseInt(parts[3], 10, 64)
+	m.Most, _ = strconv.ParseInt(parts[4], 10, 64)
+	if m.Name() != name { // also if a part is no number
 		return Mark{}
 	}
 	return m

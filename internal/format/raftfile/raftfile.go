@@ -27,8 +27,6 @@ const (
 	maxHead = 1 << 16 // bytes of a file that Verify buffers: the metadata has a few KiB at most
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // state is the part of a meta that says what the directory must have.
 type state struct{ compacted, last, snapshot uint64 }
 
@@ -121,6 +119,7 @@ func Verify(name string, r io.Reader) error {
 		return err
 	}
 	index := indexIn(head)
+	castagnoli := crc32.MakeTable(crc32.Castagnoli) // not a global, which every program with a log would compute at its start
 	var checksum uint32
 	for err == nil {
 		checksum = crc32.Update(checksum, castagnoli, head[:maxHead-crc32.Size])

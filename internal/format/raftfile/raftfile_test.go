@@ -87,7 +87,7 @@ func TestVerifyFindsEveryCutAndFlip(t *testing.T) {
 func TestVerifyReadsFilesLargerThanItsBuffer(t *testing.T) {
 	for _, size := range []int{maxHead - 1, maxHead, maxHead + 1, maxHead + 4, 2*maxHead - 4, 3 * maxHead} {
 		b := slices.Concat([]byte(head), bytes.Repeat([]byte{7}, size-len(head)-crc32.Size))
-		b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+		b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
 		require.NoError(t, Verify(name, iotest.HalfReader(bytes.NewReader(b))), size)
 
 		broken := errors.New("input/output error")
@@ -107,7 +107,7 @@ func FuzzVerify(f *testing.F) {
 		}
 		got, ok := NamedByGroup(append([]byte(groupLine), b...))
 		require.Equal(t, ok, IsGroupName(got))
-		b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+		b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
 		require.Equal(t, indexIn(b) == 30, Verify(name, bytes.NewReader(b)) == nil)
 	})
 }
