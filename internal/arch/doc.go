@@ -14,5 +14,7 @@
 //
 // Only the packages segment and recovery may judge the end of a segment: see judge_test.go.
 //
+// A program links only the parts of the log that it uses: see guest_test.go.
+//
 // The adapters and the service have rules of their own, in adapter_test.go and service_test.go.
 package arch
