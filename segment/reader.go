@@ -246,7 +246,7 @@ func (d *Reader) Read(f *File, x *index.Index, lsn LSN, limit int64, dst []byte)
 	if at.Off >= limit {
 		return dst, ErrNoRecord
 	}
-	s.StartAt(f, limit, at.Off, base+LSN(at.Ordinal), reach(at, next, uint32(ordinal), limit))
+	s.seek(f, limit, at.Off, base+LSN(at.Ordinal), reach(at, next, uint32(ordinal), limit))
 	s.skipTo(lsn) // if that ends the scan, Next returns StepEnd
 	for {
 		switch s.Next() {

@@ -89,7 +89,7 @@ func TestReadOfASmallRecordReadsLittle(t *testing.T) {
 		got, err := d.Read(fileOf(r, "x", s.w.Header(), First{Base: 10}), one, f.LSN, s.w.Off(), nil)
 		require.NoError(t, err)
 		require.Equal(t, f.Data, got)
-		require.LessOrEqual(t, r.total, int64(2*readMax))
+		require.LessOrEqual(t, r.total, int64(64<<10))
 	}
 }
 

@@ -8,13 +8,16 @@ import (
 
 // This file begins scans at a record, with the help of an index.
 
-// The first read for a record at a place that is not known exactly asks for readMin to readMax
-// bytes, and for more only if the record is larger. A scan that goes on after a guess then reads
-// readNext bytes or more.
+// An index has an entry for the first record after each [index.Step] bytes. So only the last record before an entry can be
+// large, and the entry says about where it ends. One read takes all of it, since the kernel reads far ahead after a second one.
+//
+// Metas may lie between that record and the entry. So if the entry is more than readMax bytes away, the first read only finds
+// the record's length.
 const (
-	readMin  = 512
-	readMax  = 64 << 10
-	readNext = 4 << 10
+	readMin   = 512
+	readSmall = index.Step + readMin // enough for the records before the last one
+	readMax   = 4<<20 + 64<<10
+	readNext  = 4 << 10 // the least that a scan reads when it goes on after a guess
 )
 
 // Guess guesses where record lsn is, and reads only that. If it returns true, Frame returns the
@@ -30,7 +33,7 @@ func (s *Scanner) Guess(f *File, x *index.Index, lsn LSN, limit int64) bool {
 	if size == 0 || off+size > limit {
 		return false
 	}
-	s.StartAt(f, limit, off, lsn, size)
+	s.seek(f, limit, off, lsn, size)
 	found := s.Next() == StepFrame && s.frame.LSN == lsn
 	s.chunk = max(s.chunk, readNext)
 	return found
@@ -46,9 +49,16 @@ func (s *Scanner) StartBy(f *File, x *index.Index, lsn LSN, limit int64) bool {
 	if !ok || at.Off >= limit {
 		return false
 	}
-	s.StartAt(f, limit, at.Off, base+LSN(at.Ordinal), reach(at, next, ordinal, limit))
+	s.seek(f, limit, at.Off, base+LSN(at.Ordinal), reach(at, next, ordinal, limit))
 	s.skipTo(lsn)
 	return true
+}
+
+// seek is StartAt for a caller that may need only these size bytes. The scan does not read ahead of them.
+func (s *Scanner) seek(f *File, limit, off int64, lsn LSN, size int64) {
+	s.StartAt(f, limit, off, lsn, size)
+	s.bufOff = off // so that fill sees no skipped bytes, and reads all at once
+	s.aheadFrom = off + size
 }
 
 // uniform guesses where a record begins, and its size with the bytes up to the next one. The guess
@@ -56,7 +66,7 @@ func (s *Scanner) StartBy(f *File, x *index.Index, lsn LSN, limit int64) bool {
 // have a group each. The checksum of the frame proves it. size is 0 if there is no guess.
 func uniform(at, next index.Entry, ordinal uint32) (off, size int64) {
 	span, n := next.Off-at.Off, int64(next.Ordinal-at.Ordinal)
-	if next.Off == math.MaxInt64 || span%(8*n) != 0 || span/n > readMax {
+	if next.Off == math.MaxInt64 || span%(8*n) != 0 || span > readMax || span-span/n > index.Step {
 		return 0, 0
 	}
 	return at.Off + int64(ordinal-at.Ordinal)*(span/n), span / n
@@ -66,9 +76,12 @@ func uniform(at, next index.Entry, ordinal uint32) (off, size int64) {
 // record, and some more, if the records before it are no larger than those after it.
 func reach(at, next index.Entry, ordinal uint32, limit int64) int64 {
 	span := min(next.Off, limit) - at.Off
-	if next.Off != math.MaxInt64 {
-		part := float64(ordinal-at.Ordinal+1) / float64(next.Ordinal-at.Ordinal)
-		span = min(span, int64(part*float64(span))+readMin/2)
+	if next.Off == math.MaxInt64 {
+		return min(max(readMin, span), readSmall)
 	}
-	return min(max(readMin, span), readMax)
+	if ordinal+1 == next.Ordinal && span <= readMax {
+		return max(readMin, span)
+	}
+	part := float64(ordinal-at.Ordinal+1) / float64(next.Ordinal-at.Ordinal)
+	return max(readMin, min(span, int64(part*float64(span))+readMin/2, readSmall))
 }
