@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/format/codec"
@@ -31,6 +33,9 @@ import (
 // Open opens the log in dir. If there is none, it creates the log, and dir too. After a crash it
 // recovers the log. When Open returns, every record of the log is durable, unless the log is
 // read-only. A nil opts means the zero [Options].
+//
+// A log needs a directory of its own. Open creates none among other files, such as an engine's tables or its lock
+// file. Give the log a subdirectory, such as filepath.Join(dir, "wal").
 //
 // The errors:
 //   - [ErrLocked]: another Log has the directory open for writing.
@@ -109,7 +114,22 @@ func findDir(dir string, o Options) error {
 	if err != nil {
 		return fmt.Errorf("wal: %w", err)
 	}
-	return mayHoldLog(dir, names, o.MustExist)
+	err = mayHoldLog(dir, names, o.MustExist)
+	if err != nil && !o.MustExist {
+		return fmt.Errorf("%w: give the log a subdirectory of its own, such as %s", err, subdirFor(o.FS, dir, names))
+	}
+	return err
+}
+
+// subdirFor returns a path in dir that has a log, or is free for one. dir has these names.
+func subdirFor(fsys FS, dir string, names []string) string {
+	for name := "wal"; ; name += "-log" {
+		path := filepath.Join(dir, name)
+		isTaken := slices.ContainsFunc(names, func(other string) bool { return strings.EqualFold(other, name) })
+		if !isTaken || vfs.HasFile(fsys, filepath.Join(path, segment.FrontName)) {
+			return path
+		}
+	}
 }
 
 // lostAndFound is a directory in the root of each ext4 volume.

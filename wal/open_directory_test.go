@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -176,4 +177,22 @@ func TestRootOfAMountedFileSystem(t *testing.T) {
 	require.False(t, fsys.IsRoot(dir))
 	require.False(t, fsys.IsRoot(filepath.Join(dir, "none")))
 	require.False(t, fsys.IsRoot("/"))
+}
+
+func TestOpenAmongTheFilesOfAnEngineNamesASubdirectoryThatWorks(t *testing.T) {
+	for _, names := range [][]string{{"FLOCK"}, {"000001.ldb", "LOCK", "wal"}} {
+		opts := Options{FS: NewMemFS()}
+		require.NoError(t, opts.FS.Mkdir("db"))
+		for _, name := range names {
+			put(t, opts.FS, filepath.Join("db", name), "the engine's")
+		}
+		_, err := Open("db", &opts)
+		failsWith(t, err, err, names[0], "subdirectory")
+		require.Equal(t, names, list(t, opts.FS, "db"), "Open has changed nothing")
+
+		_, advised, _ := strings.Cut(err.Error(), "such as ")
+		openAt(t, advised, opts).fill(3).reopen().is(1, 3)
+		_, err = Open("db", &opts)
+		require.True(t, strings.HasSuffix(err.Error(), advised), "the advice leads to the same log again: %v", err)
+	}
 }
