@@ -54,7 +54,11 @@
 // One flipped bit is decided all the same. If the first header or frame of an ambiguous tail verifies
 // with one bit flipped back, [Settle] examines the log again with that bit right, up to four times.
 // It writes the bits unless it then refuses the log. It looks at every header, and at the data of
-// frames of up to 16 KiB. [FindRepairs] can look at more.
+// frames of up to 16 KiB. [FindRepairs] can look at more. The report lists the bits in Flipped. A read-only
+// log repairs nothing, and shows those records once a writer has opened the log.
+//
+// A flipped bit can hide other damage, such as a lost segment. The recovery then refuses the log, and changes
+// nothing. walctl verify calls that log ambiguous until walctl repair has flipped the bit back.
 //
 // A caller that knows the last durable LSN sets [Config.ExpectLSN]. The recovery then refuses a log
 // that would end before it.
@@ -64,6 +68,17 @@
 // is SyncNone, after 100 ms without appends. It makes no sync for the marks after a Sync and after
 // 100 ms: the next sync covers them, or the operating system writes them to the disk. On Linux that
 // takes about 30 seconds.
+//
+// The recovery notices a missing or shortened file only if another file has a note of it. Appends do not wait
+// for the sync of that note. So if the newest file is lost or cut after one of these crashes, only ExpectLSN detects it:
+//
+//   - A power loss within 100 ms after the log has begun its first segment since Open, or a segment
+//     for a truncation. FRONT names such a segment before the first acknowledgement.
+//   - A crash after a full segment or a Rotate, before the background has written and synced the seal
+//     of the old segment. That seal names the new one.
+//   - A power loss just after the newest file has grown. The log notes the size in FRONT before a
+//     record in the new part counts as durable, but leaves that sync to the operating system. On a full
+//     disk the note may come later, or be left out.
 //
 // # The table
 //

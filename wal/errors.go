@@ -55,7 +55,8 @@ var (
 	// removed the segments that would show that the records are the same.
 	ErrRewound = chain.ErrRewound
 
-	// ErrLocked: another Log has the directory open for writing, in this process or another.
+	// ErrLocked: another Log has the directory open for writing, in this process or another. On Unix the lock is
+	// flock of the directory. The log locks the file LOCK only where directories cannot be locked, as on Windows.
 	ErrLocked = errors.New("wal: the log is open elsewhere")
 
 	// ErrOwned: the log belongs to a set of streams, a journal, a machine, a queue or an adapter, or the stream belongs
@@ -77,11 +78,19 @@ var (
 	// ErrFailed: the log takes no more appends. Either a write or a sync failed, or the directory
 	// was moved, replaced or removed. The error wraps the cause. To go on, close the log and open
 	// it again, at the path where its directory is now. An append that returns ErrFailed without
-	// ErrUnknownOutcome is certainly not in the log.
+	// ErrUnknownOutcome is certainly not in the log. The log never repeats a failed sync.
+	//
+	// The log checks that its directory is in place before it begins a segment. Until then it writes to its own
+	// directory, wherever that is now. It never touches a new directory at the old path. If its newest segment is
+	// removed, the next sync fails.
 	//
 	// The log also fails if its file system is unmounted, is hidden by another mount, or turns
 	// read-only. A thinly provisioned disk that runs out of space causes ErrFailed too, not
 	// ErrNoSpace. On a frozen file system the log only waits.
+	//
+	// If the process has no descriptor left, the log closes an idle file, and syncs it first if it was written to.
+	// If that sync fails, the log fails only when it next syncs that file. If the file has records that are not
+	// durable, that happens in Close at the latest. The log reports nothing as durable that the sync may have lost.
 	ErrFailed = commit.ErrFailed
 
 	// ErrUnknownOutcome: the append was under way when a write or a sync failed. Its records may or

@@ -41,7 +41,7 @@ type (
 	headroom = owner.Headroom
 )
 
-// Log is an open log. Its methods are safe for concurrent use.
+// Log is an open log. Any goroutine may call any of its methods at any time.
 type Log struct {
 	*openLog
 	handle
@@ -137,7 +137,8 @@ func (l *Log) Recovery() Report { return l.report }
 // Stats.NoSpace rises.
 //
 // Err of a read-only log returns nil while the log can be read. If it could not be read for a
-// second, Err returns the cause until the log can be read again.
+// second, Err returns the cause until the log can be read again. If a bad sector may hide the end of
+// the log or its newest meta, Err returns an [UnreadableError].
 func (l *Log) Err() error {
 	l.look()
 	switch {
