@@ -12,8 +12,10 @@ import (
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
+	"github.com/tidemark/tidemark/internal/vfs/ownfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/files"
 	"github.com/tidemark/tidemark/wal/internal/intake"
 	"github.com/tidemark/tidemark/wal/internal/supply"
 )
@@ -54,10 +56,16 @@ const (
 	PointInTime = recovery.PointInTime
 )
 
-// FS is the file system of a log: the operating system's if it is nil, or one in memory from
-// [NewMemFS]. It is not the files.FS that an engine uses for its own files. A Disk of package
-// waltest has both.
+// FS is the file system of a log: the operating system's if it is nil, one in memory from
+// [NewMemFS], or your own from [NewFS].
 type FS = vfs.FS
+
+// NewFS returns the file system for a log that makes all its calls through on. Use it to count I/O, to inject
+// faults, or to keep the log in an engine's storage. waltest.CheckFS tests whether a log can run on on.
+//
+// For nil, files.OS() and a Disk of package waltest, the log keeps all its fast paths. On any other it forgoes some.
+// docs/library/filesystem.md lists those, and says what on must guarantee.
+func NewFS(on files.FS) FS { return ownfs.New(on) }
 
 // NewMemFS returns a new, empty file system in memory. A log on it works like any other, and is
 // gone when the process ends.
@@ -83,7 +91,7 @@ const (
 // Options are the options of [Open]. The zero value and a nil pointer are safe defaults: every
 // append is durable when it returns.
 type Options struct {
-	// FS is the file system of the log. The default is that of the operating system. NewMemFS,
+	// FS is the file system of the log. The default is that of the operating system. NewFS, NewMemFS,
 	// package waltest and package journal provide others.
 	FS FS
 
@@ -251,6 +259,7 @@ type Options struct {
 	// 1 MiB of appends. Logs that make a segment at the same moment may together take too much.
 	// The index that ends a segment may take 0.2 % of that segment's size. Checkpoint ignores
 	// KeepFree. It has no effect on a system that does not report its free space.
+	// Open refuses it if a file system from NewFS does not.
 	KeepFree int64
 
 	// IndexMemory is the most bytes that the indexes of older segments take in memory. The default is 64 MiB, which covers

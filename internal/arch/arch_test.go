@@ -13,7 +13,7 @@ import (
 const module = "github.com/tidemark/tidemark"
 
 // core lists the packages that every test file may import.
-const core = "internal/frontfile internal/format/holdsfmt internal/testkit/crashes internal/owner internal/format/restoremark internal/detach internal/testkit/badpage internal/format/codec internal/testkit/codectest internal/testkit/view wal/machine wal/queue internal/format/queuefmt internal/format/machinefmt wal/journal wal/streams internal/format/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/testkit/child internal/testkit/scale internal/testkit/manual internal/testkit/need internal/testkit/rounds internal/testkit/sample internal/testkit/sampledisk internal/testkit/storetest internal/testkit/testheap internal/testkit/thindisk wal/archive internal/testkit/damage internal/testkit/oracle internal/testkit/refdecoder"
+const core = "internal/frontfile internal/format/holdsfmt internal/testkit/crashes internal/owner internal/format/restoremark internal/detach internal/testkit/badpage internal/format/codec internal/testkit/codectest internal/testkit/view wal/machine wal/queue internal/format/queuefmt internal/format/machinefmt wal/journal wal/streams internal/format/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/ownfs internal/vfs/vfstest internal/testkit/minimal internal/testkit/child internal/testkit/scale internal/testkit/manual internal/testkit/need internal/testkit/rounds internal/testkit/sample internal/testkit/sampledisk internal/testkit/storetest internal/testkit/testheap internal/testkit/thindisk wal/archive internal/testkit/damage internal/testkit/oracle internal/testkit/refdecoder"
 
 // A row is a package, with the packages that it may import.
 type row struct{ pkg, imports string }
@@ -53,14 +53,13 @@ var diagram = []row{
 		"internal/format/restoremark recovery segment internal/shellquote internal/owner internal/vfs internal/warnings"},
 	{"wal/streams", "internal/format/kind internal/format/restoremark internal/detach wal wal/internal/chansync wal/internal/inner internal/format/codec internal/format/machinefmt " +
 		"internal/format/streamop segment internal/owner internal/spin internal/vfs internal/warnings"},
-	{"wal/waltest", "wal wal/files wal/internal/chansync wal/internal/savewatch internal/vfs internal/vfs/memfs"},
+	{"wal/waltest", "wal wal/files wal/internal/chansync wal/internal/savewatch internal/vfs internal/vfs/memfs internal/vfs/ownfs internal/vfs/vfstest"},
 	{"wal/internal/reserve", "wal wal/internal/inner segment internal/vfs"},
 	{"wal/internal/savewatch", "wal internal/vfs"},
-	{"wal/files", "internal/vfs"},
 	{"wal", "wal/internal/backup wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/inner " +
 		"wal/internal/intake wal/internal/redo wal/internal/supply wal/internal/tail wal/internal/viewer " +
 		"internal/format/codec internal/format/kind internal/format/restoremark recovery segment internal/owner " +
-		"internal/vfs internal/vfs/memfs internal/warnings internal/unfinished internal/frontfile index"},
+		"wal/files internal/vfs internal/vfs/memfs internal/vfs/ownfs internal/warnings internal/unfinished internal/frontfile index"},
 	{"wal/internal/inner", "internal/detach internal/format/holdmark wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/intake wal/internal/viewer " +
 		"internal/format/codec recovery segment internal/owner internal/vfs internal/frontfile"},
 	{"wal/internal/intake", "wal/internal/commit internal/format/codec segment"},
@@ -88,7 +87,10 @@ var diagram = []row{
 	{"internal/format/streamop", "segment"},
 	{"internal/owner", ""},
 	{"internal/warnings", ""},
-	{"internal/testkit/view", "segment"}, // for tests
+	{"internal/testkit/view", "segment"},                                      // for tests
+	{"internal/testkit/minimal", "wal/files internal/vfs internal/vfs/ownfs"}, // for tests
+	{"internal/vfs/ownfs", "wal/files segment internal/vfs"},
+	{"wal/files", "internal/vfs"},
 	{"segment", "index segment/internal/readahead segment/internal/unhash internal/vfs"},
 	{"segment/internal/readahead", "internal/spin"},
 	{"index", ""},

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"math/bits"
 )
@@ -16,6 +17,25 @@ type Space struct {
 // simulated disk has no limit, the error is errors.ErrUnsupported. It is no method of [FS], since a
 // type that embeds an FS may have its own method of that name.
 func SpaceOf(fsys FS, dir string) (Space, error) { return fsys.space(dir) }
+
+// ErrSpaceUntold is the error of [SpaceOf] on a user's file system that may fill up, and does not tell its free space.
+var ErrSpaceUntold error = spaceUntold{}
+
+type spaceUntold struct{}
+
+func (spaceUntold) Error() string { return "the file system does not report its free space" }
+func (spaceUntold) Unwrap() error { return errors.ErrUnsupported }
+
+// CheckKeepFree returns an error if a user has asked to keep so many bytes free in dir, and fsys cannot do that. fsys may be nil.
+func CheckKeepFree(fsys FS, dir string, bytes int64) error {
+	if fsys == nil || bytes <= 0 {
+		return nil
+	}
+	if _, err := SpaceOf(fsys, dir); errors.Is(err, ErrSpaceUntold) {
+		return fmt.Errorf("the option KeepFree is %d, but %w: implement its method FreeSpace, or set KeepFree to 0", bytes, err)
+	}
+	return nil
+}
 
 func (osFS) space(dir string) (Space, error) { return osSpace(dir) }
 

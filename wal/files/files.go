@@ -4,6 +4,8 @@
 // the operating system with [OS], and in tests on a disk that loses power, which is a Disk of
 // package waltest. [Replace] gives a file a new content in one step that a crash cannot divide.
 //
+// The log itself runs on any FS: see wal.NewFS. To test an FS that you have written, call waltest.CheckFS.
+//
 // # What is durable
 //
 // The bytes and the size of a file are durable after [File.Sync]. A name is durable after
@@ -22,7 +24,7 @@ import (
 // for it with errors.Is.
 var ErrLocked = vfs.ErrLocked
 
-// FS is a file system. Except for SyncDir and Lock, each method works like the function of package
+// FS is a file system. Except for SyncDir, FreeSpace and Lock, each method works like the function of package
 // os with its name, and returns the same kinds of errors. The methods may be called concurrently.
 //
 // Later versions may add methods. So if you write an FS, embed an existing one in it.
@@ -70,6 +72,10 @@ type FS interface {
 	// SyncDir returns when all changes of names in the directory so far are durable. It does not
 	// make the contents of files durable, nor the name of the directory itself.
 	SyncDir(dir string) error
+
+	// FreeSpace returns how many bytes this process may still write to the disk that has dir. A file system
+	// without a limit returns math.MaxInt64. If the number is not known, the error is errors.ErrUnsupported.
+	FreeSpace(dir string) (int64, error)
 
 	// Lock locks the directory of name for the caller, and creates an empty file of that name if
 	// there is none. It never waits: if another caller or process has the lock, the error is

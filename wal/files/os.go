@@ -64,6 +64,11 @@ func syncsNoDir(err error) bool {
 	return errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported)
 }
 
+func (osFS) FreeSpace(dir string) (int64, error) {
+	space, err := vfs.SpaceOf(vfs.OS(), dir)
+	return space.Free, err
+}
+
 func (osFS) Lock(name string) (io.Closer, error) {
 	lock, err := vfs.OS().Lock(name)
 	if err != nil {

@@ -147,6 +147,9 @@ func open(root string, o Options) (j *Journal, err error) {
 	if o.FS == nil {
 		o.FS = vfs.OS()
 	}
+	if err := vfs.CheckKeepFree(o.FS, root, o.KeepFree); err != nil {
+		return nil, err
+	}
 	o.Descriptors = cmp.Or(max(o.Descriptors, 0), vfs.IdleDescriptors())
 	o.Logger = warnings.OrDefault(o.Logger)
 	j = &Journal{options: o, files: vfs.NewStrictPool(o.FS, o.Descriptors), checkpointing: chansync.NewMutex()}

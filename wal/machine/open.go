@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/tidemark/tidemark/internal/format/machinefmt"
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -118,6 +119,9 @@ func (m *Machine[S, R]) open(name string, opts *Options) (*Machine[S, R], error)
 }
 
 func (m *Machine[S, R]) begin(o Options) (err error) {
+	if err := vfs.CheckKeepFree(o.Log.FS, m.name, o.Log.KeepFree); err != nil {
+		return err
+	}
 	m.opts, err = o.withDefaults()
 	if err != nil {
 		return err

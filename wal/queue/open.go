@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/format/queuefmt"
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/chansync"
@@ -32,6 +33,9 @@ func Open(dir string, opts *Options) (*Queue, error) {
 
 func open(dir string, o Options) (*Queue, error) {
 	if err := o.check(); err != nil {
+		return nil, err
+	}
+	if err := vfs.CheckKeepFree(o.Log.FS, dir, o.Log.KeepFree); err != nil {
 		return nil, err
 	}
 	o = o.withDefaults()

@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/format/streamop"
 	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/warnings"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/inner"
@@ -73,6 +74,9 @@ func Open(dir string, opts *Options) (*Set, error) {
 
 func open(dir string, o Options) (s *Set, err error) {
 	if err := o.check(); err != nil {
+		return nil, err
+	}
+	if err := vfs.CheckKeepFree(o.Log.FS, dir, o.Log.KeepFree); err != nil {
 		return nil, err
 	}
 	s = &Set{dir: dir, sizes: o.sizes(), relaxed: o.Log.Sync != wal.SyncAlways, readOnly: o.Log.ReadOnly, options: o, codec: o.codec(),

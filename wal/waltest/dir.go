@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"sync/atomic"
 	"syscall"
@@ -92,6 +93,15 @@ func (d *Disk) RemoveAll(name string) error {
 // SyncDir makes the names in the directory durable, like Sync of an open directory on Unix. It
 // returns when they are. The name of the directory itself is in its parent: sync that too.
 func (d *Disk) SyncDir(dir string) error { return d.fs.SyncDir(dir) }
+
+// FreeSpace returns the rest of the limit in bytes: see [Disk.SetLimit]. Without a limit it returns math.MaxInt64.
+func (d *Disk) FreeSpace(dir string) (int64, error) {
+	space, err := vfs.SpaceOf(d.fs, dir)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return math.MaxInt64, nil
+	}
+	return space.Free, err
+}
 
 // Lock locks the directory of name, as [files.FS] says. The lock ends with the process: see
 // [Disk.Kill].

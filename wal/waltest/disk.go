@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
+	"github.com/tidemark/tidemark/internal/vfs/ownfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -26,6 +27,7 @@ var _ files.FS = (*Disk)(nil)
 // of the log included.
 type Disk struct {
 	// Set at creation, then read only.
+	twin
 	sector int
 	core   *memfs.Crash // shared by all processes
 	faulty *memfs.Faulty
@@ -46,6 +48,9 @@ type Disk struct {
 	quickSyncs atomic.Bool  // syncTime has no effect: see saveWatcher
 }
 
+// twin makes wal.NewFS return [Disk.FS].
+type twin = ownfs.Twin
+
 // New returns an empty file system. sector is 512 or 4096, the size in bytes of the pieces that
 // a power loss leaves old or new. New panics for any other size.
 func New(sector int) *Disk {
@@ -61,6 +66,7 @@ func newDisk(core *memfs.Crash, sector int) *Disk {
 	d.faulty = memfs.NewFaulty(core)
 	d.trace = memfs.NewTrace(d.faulty)
 	d.fs = vfs.Wrap(d.trace, d.handle)
+	d.twin = twin{Of: d, Log: d.FS}
 	d.mu.left = -1
 	return d
 }

@@ -231,7 +231,7 @@ func (ino *inode) keepSpare(size int64) error {
 }
 
 // space answers [vfs.SpaceOf].
-func (m *Mem) space() (vfs.Space, error) {
+func (m *Mem) space(string) (vfs.Space, error) {
 	m.disk.mu.Lock()
 	defer m.disk.mu.Unlock()
 	if m.disk.limit == 0 {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -71,6 +72,22 @@ func create(s *suite) {
 	}
 	_, err = s.fs.Open(s.dir, vfs.ReadWrite)
 	s.fails(err)
+}
+
+func stat(s *suite) {
+	s.ok(s.create("f", "").Close())
+	s.ok(s.fs.Mkdir(s.path("d")))
+	s.that(vfs.HasFile(s.fs, s.path("f")), "a new file is not found")
+	s.that(!vfs.HasFile(s.fs, s.path("d")), "a directory counts as a file")
+	s.that(!vfs.HasFile(s.fs, s.path("no")), "a missing file is found")
+}
+
+func space(s *suite) {
+	got, err := vfs.SpaceOf(s.fs, s.dir)
+	if !errors.Is(err, errors.ErrUnsupported) {
+		s.ok(err)
+		s.that(got.Free > 0, "no byte is free, although the disk takes files")
+	}
 }
 
 func errorsNamePaths(s *suite) {
@@ -192,6 +209,9 @@ func readOnly(s *suite) {
 	s.fails(err)
 	s.fails(f.Truncate(1))
 	s.fails(f.Allocate(100))
+	if runtime.GOOS != "windows" {
+		s.ok(f.Sync())
+	}
 	s.holds(f, "abc")
 	g := s.open("f", vfs.ReadWrite)
 	s.write(g, "xyz", 1)
@@ -236,6 +256,7 @@ func renameNew(s *suite) {
 func renameOpen(s *suite) {
 	f := s.create("tmp", "one")
 	s.ok(s.fs.Rename(s.path("tmp"), s.path("seg")))
+	f.Renamed(s.path("seg"))
 	s.write(f, "two", 3)
 	s.ok(f.Sync())
 	g := s.open("seg", vfs.ReadOnly)
@@ -262,10 +283,13 @@ func remove(s *suite) {
 	f := s.create("a", "")
 	s.holds(f, "")
 	s.ok(f.Close())
+	s.ok(s.fs.Mkdir(s.path("d")))
+	s.ok(s.fs.Remove(s.path("d")))
+	s.lists(s.dir, "a")
 }
 
-// removeDir removes, replaces and renames directories.
-func removeDir(s *suite) {
+// renameDir removes, replaces and renames directories.
+func renameDir(s *suite) {
 	s.ok(s.fs.Mkdir(s.path("d")))
 	s.ok(s.create("d/a", "A").Close())
 	s.fails(s.fs.Remove(s.path("d")))
@@ -383,4 +407,30 @@ func concurrent(s *suite) {
 	}
 	s.holds(f, want.String())
 	s.ok(f.Close())
+}
+
+// concurrentNames makes, renames and removes files of one directory, as the goroutines of a log do.
+func concurrentNames(s *suite) {
+	const workers, rounds = 4, 20
+	errs := make([]error, workers)
+	var wg sync.WaitGroup
+	for w := range workers {
+		wg.Go(func() {
+			own := *s
+			own.dir = s.path(strconv.Itoa(w))
+			errs[w] = own.run(func(own *suite) {
+				for range rounds {
+					own.ok(s.create(filepath.Base(own.dir)+".temp", own.dir).Close())
+					own.ok(s.fs.Rename(own.dir+".temp", own.dir+".file"))
+					_, err := s.fs.List(s.dir)
+					own.ok(err)
+					s.has(filepath.Base(own.dir)+".file", own.dir)
+					own.ok(s.fs.Remove(own.dir + ".file"))
+				}
+			})
+		})
+	}
+	wg.Wait()
+	s.ok(errors.Join(errs...))
+	s.lists(s.dir, "0", "1", "2", "3")
 }

@@ -15,52 +15,75 @@ import (
 // there. It returns nil or, joined, one error for each promise that was broken, the
 // first one of each of its groups of promises. It checks nothing about durability.
 func Run(fsys vfs.FS, dir string) error {
+	return runAll(suite{fs: fsys, dir: dir}, slices.Concat(required, further))
+}
+
+// RunRequired is Run for the promises without which no log works. It is for a file system from package ownfs.
+func RunRequired(fsys vfs.FS, dir string) error {
+	return runAll(suite{fs: fsys, dir: dir, uncounted: true}, required)
+}
+
+// runAll runs the groups one after the other, each in a directory of its own.
+func runAll(top suite, groups []group) error {
 	var errs []error
 	for _, g := range groups {
-		if err := run(fsys, filepath.Join(dir, g.name), g.check); err != nil {
-			errs = append(errs, fmt.Errorf("vfstest: %s: %w", g.name, err))
+		s := top
+		s.dir = top.path(g.name)
+		if err := s.run(g.check); err != nil {
+			errs = append(errs, fmt.Errorf("vfstest: %s: %w. The rule: %s", g.name, err, g.rule))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// groups are run one after the other, each in a directory of its own.
-var groups = []struct {
+type group struct {
 	name  string
 	check func(*suite)
-}{
-	{"directories", directories},
-	{"create", create},
-	{"errors", errorsNamePaths},
-	{"readwrite", readWrite},
-	{"allocate", allocate},
-	{"clear", clearEnd},
-	{"truncate", truncate},
-	{"readonly", readOnly},
-	{"rename", rename},
-	{"renamenew", renameNew},
-	{"renameopen", renameOpen},
-	{"remove", remove},
-	{"removedir", removeDir},
-	{"removeopen", removeOpen},
-	{"link", link},
-	{"lock", lock},
-	{"lockgone", lockGone},
-	{"lockeddir", lockedDir},
-	{"closed", closed},
-	{"concurrent", concurrent},
+	rule  string // for the author of a file system
+}
+
+var required = []group{
+	{"directories", directories, "Mkdir makes one directory, ReadDir lists it, and SyncDir finds it. Errors are fs.ErrExist and fs.ErrNotExist"},
+	{"create", create, "O_EXCL returns fs.ErrExist and keeps the file. Without O_CREATE, a missing file is fs.ErrNotExist"},
+	{"stat", stat, "Stat finds files and directories, and tells them apart"},
+	{"space", space, "FreeSpace returns a number, or errors.ErrUnsupported"},
+	{"errors", errorsNamePaths, "a call for a missing or closed file fails, and a path in its error is the caller's"},
+	{"readwrite", readWrite, "WriteAt copies its bytes to any offset, and a gap reads as zeros. ReadAt returns io.EOF only at the end"},
+	{"allocate", allocate, "Truncate grows a file with zeros"},
+	{"clear", clearEnd, "WriteAt replaces old bytes, also by zeros, and keeps the size"},
+	{"truncate", truncate, "Truncate sets the size, and the bytes that it has cut never come back"},
+	{"readonly", readOnly, "a file with O_RDONLY refuses changes, allows Sync, and sees at once what another has written"},
+	{"rename", rename, "Rename moves a file, and replaces one with the new name"},
+	{"renamenew", renameNew, "Stat returns fs.ErrNotExist for a free name, and only for that"},
+	{"renameopen", renameOpen, "an open file stays usable and keeps its bytes when Rename moves or replaces it"},
+	{"remove", remove, "Remove frees the name of a file or of an empty directory"},
+	{"removeopen", removeOpen, "an open file stays usable and keeps its bytes after Remove"},
+	{"lock", lock, "Lock creates its file, and returns files.ErrLocked until Close. Each directory has its own lock"},
+	{"closed", closed, "a closed file returns fs.ErrClosed"},
+	{"concurrent", concurrent, "the methods of a file may be called concurrently"},
+	{"concurrentnames", concurrentNames, "the methods of the file system may be called concurrently"},
+}
+
+// further are the promises of package vfs that a user's file system need not keep.
+var further = []group{
+	{"renamedir", renameDir, "Rename moves a directory with its files"},
+	{"link", link, "Link gives a file a second name, and Stat counts the names"},
+	{"lockgone", lockGone, "a lock belongs to the directory, and not to its file or its path"},
+	{"lockeddir", lockedDir, "the names in a locked directory follow it when it moves"},
 }
 
 // suite is a group that runs. Its methods end the group where a promise is broken.
 type suite struct {
 	fs  vfs.FS
 	dir string
+
+	uncounted bool // fs may not know how many names a file has
 }
 
 // failure is what ends a group.
 type failure struct{ err error }
 
-func run(fsys vfs.FS, dir string, check func(*suite)) (err error) {
+func (s *suite) run(check func(*suite)) (err error) {
 	defer func() {
 		switch r := recover().(type) {
 		case nil:
@@ -70,8 +93,7 @@ func run(fsys vfs.FS, dir string, check func(*suite)) (err error) {
 			panic(r)
 		}
 	}()
-	s := &suite{fsys, dir}
-	s.ok(fsys.Mkdir(dir))
+	s.ok(s.fs.Mkdir(s.dir))
 	check(s)
 	return nil
 }
@@ -172,7 +194,7 @@ func (s *suite) has(name, content string) {
 func (s *suite) links(f vfs.File, n int) {
 	info, err := f.Stat()
 	s.ok(err)
-	s.that(info.Links == n, "%d links, want %d", info.Links, n)
+	s.that(info.Links == n || s.uncounted && info.Links == 1, "%d links, want %d", info.Links, n)
 }
 
 // lists wants the directory to hold exactly these names.
