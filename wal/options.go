@@ -12,11 +12,11 @@ import (
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
-	"github.com/tidemark/tidemark/internal/vfs/ownfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/files"
 	"github.com/tidemark/tidemark/wal/internal/intake"
+	"github.com/tidemark/tidemark/wal/internal/ownfs"
 	"github.com/tidemark/tidemark/wal/internal/supply"
 )
 

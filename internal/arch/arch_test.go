@@ -13,7 +13,7 @@ import (
 const module = "github.com/tidemark/tidemark"
 
 // core lists the packages that every test file may import.
-const core = "internal/frontfile internal/format/holdsfmt internal/testkit/crashes internal/owner internal/format/restoremark internal/detach internal/testkit/badpage internal/format/codec internal/testkit/codectest internal/testkit/view wal/machine wal/queue internal/format/queuefmt internal/format/machinefmt wal/journal wal/streams internal/format/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/ownfs internal/vfs/vfstest internal/testkit/minimal internal/testkit/child internal/testkit/scale internal/testkit/manual internal/testkit/need internal/testkit/rounds internal/testkit/sample internal/testkit/sampledisk internal/testkit/storetest internal/testkit/testheap internal/testkit/thindisk wal/archive internal/testkit/damage internal/testkit/oracle internal/testkit/refdecoder"
+const core = "internal/frontfile internal/format/holdsfmt internal/testkit/crashes internal/owner internal/format/restoremark internal/detach internal/testkit/badpage internal/format/codec internal/testkit/codectest internal/testkit/view wal/machine wal/queue internal/format/queuefmt internal/format/machinefmt wal/journal wal/streams internal/format/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/testkit/minimal internal/testkit/child internal/testkit/scale internal/testkit/manual internal/testkit/need internal/testkit/rounds internal/testkit/sample internal/testkit/sampledisk internal/testkit/storetest internal/testkit/testheap internal/testkit/thindisk wal/archive internal/testkit/damage internal/testkit/oracle internal/testkit/refdecoder"
 
 // A row is a package, with the packages that it may import.
 type row struct{ pkg, imports string }
@@ -41,6 +41,7 @@ var diagram = []row{
 	{"internal/testkit/sampledisk", "wal/waltest internal/testkit/scale"}, // for tests
 	{"internal/testkit/thindisk", "internal/testkit/need"},                // for tests
 	{"internal/testkit/storetest", "wal/archive"},                         // for tests
+	{"internal/testkit/minimal", "wal wal/files internal/vfs"},            // for tests
 	{"wal/tidwallkit", "internal/detach internal/format/kind internal/vfs internal/warnings wal"},
 	{"wal/archive", "internal/detach internal/format/holdmark wal wal/internal/chansync wal/internal/inner wal/streams internal/format/archivefile " +
 		"internal/format/codec internal/format/kind internal/format/machinefmt internal/format/restoremark " +
@@ -53,13 +54,13 @@ var diagram = []row{
 		"internal/format/restoremark recovery segment internal/shellquote internal/owner internal/vfs internal/warnings"},
 	{"wal/streams", "internal/format/kind internal/format/restoremark internal/detach wal wal/internal/chansync wal/internal/inner internal/format/codec internal/format/machinefmt " +
 		"internal/format/streamop segment internal/owner internal/spin internal/vfs internal/warnings"},
-	{"wal/waltest", "wal wal/files wal/internal/chansync wal/internal/savewatch internal/vfs internal/vfs/memfs internal/vfs/ownfs internal/vfs/vfstest"},
+	{"wal/waltest", "wal wal/files wal/internal/chansync wal/internal/savewatch internal/vfs internal/vfs/memfs wal/internal/ownfs internal/vfs/vfstest"},
 	{"wal/internal/reserve", "wal wal/internal/inner segment internal/vfs"},
 	{"wal/internal/savewatch", "wal internal/vfs"},
 	{"wal", "wal/internal/backup wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/inner " +
 		"wal/internal/intake wal/internal/redo wal/internal/supply wal/internal/tail wal/internal/viewer " +
 		"internal/format/codec internal/format/kind internal/format/restoremark recovery segment internal/owner " +
-		"wal/files internal/vfs internal/vfs/memfs internal/vfs/ownfs internal/warnings internal/unfinished internal/frontfile index"},
+		"wal/files internal/vfs internal/vfs/memfs wal/internal/ownfs internal/warnings internal/unfinished internal/frontfile index"},
 	{"wal/internal/inner", "internal/detach internal/format/holdmark wal/internal/chain wal/internal/commit wal/internal/holdsfile wal/internal/intake wal/internal/viewer " +
 		"internal/format/codec recovery segment internal/owner internal/vfs internal/frontfile"},
 	{"wal/internal/intake", "wal/internal/commit internal/format/codec segment"},
@@ -87,9 +88,8 @@ var diagram = []row{
 	{"internal/format/streamop", "segment"},
 	{"internal/owner", ""},
 	{"internal/warnings", ""},
-	{"internal/testkit/view", "segment"},                                      // for tests
-	{"internal/testkit/minimal", "wal/files internal/vfs internal/vfs/ownfs"}, // for tests
-	{"internal/vfs/ownfs", "wal/files segment internal/vfs"},
+	{"internal/testkit/view", "segment"}, // for tests
+	{"wal/internal/ownfs", "wal/files segment internal/vfs"},
 	{"wal/files", "internal/vfs"},
 	{"segment", "index segment/internal/readahead segment/internal/unhash internal/vfs"},
 	{"segment/internal/readahead", "internal/spin"},
@@ -124,7 +124,7 @@ var diagram = []row{
 //
 // An entry is a package, a package with all packages below it (x/...), or a pattern of file names.
 var restricted = map[string]string{
-	"os":              "internal/vfs/... internal/format/codec/key.go internal/testkit/child internal/testkit/manual internal/testkit/need internal/testkit/rounds/machine.go internal/testkit/sample internal/testkit/sampledisk internal/testkit/scale internal/testkit/thindisk wal/files wal/archive internal/testkit/combined fuzz/mutants " + programs,
+	"os":              "internal/vfs/... internal/format/codec/key.go internal/testkit/child internal/testkit/manual internal/testkit/minimal internal/testkit/need internal/testkit/rounds/machine.go internal/testkit/sample internal/testkit/sampledisk internal/testkit/scale internal/testkit/thindisk wal/files wal/internal/ownfs wal/archive internal/testkit/combined fuzz/mutants " + programs,
 	"sync":            "wal/... internal/detach internal/format/codec internal/testkit/codectest internal/spin internal/testkit/storetest internal/testkit/combined internal/testkit/oracle internal/vfs/... fuzz/... " + programs,
 	"sync/atomic":     "wal/... internal/detach internal/format/codec internal/testkit/combined internal/vfs/... fuzz/... index " + programs,
 	"reflect":         "wal/machine/options.go fuzz/... " + programs,

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tidemark/tidemark/internal/vfs/ownfs"
 	"github.com/tidemark/tidemark/internal/vfs/vfstest"
 	"github.com/tidemark/tidemark/wal/files"
+	"github.com/tidemark/tidemark/wal/internal/ownfs"
 )
 
 // CheckFS tests whether a log can run on a file system that you pass to wal.NewFS. It makes only the calls that the log makes.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
-	"github.com/tidemark/tidemark/internal/vfs/ownfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
+	"github.com/tidemark/tidemark/wal/internal/ownfs"
 )
 
 var _ files.FS = (*Disk)(nil)

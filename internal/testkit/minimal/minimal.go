@@ -11,16 +11,16 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/vfs"
-	"github.com/tidemark/tidemark/internal/vfs/ownfs"
+	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 )
 
 // On returns a minimal file system that keeps its files in base.
 func On(base vfs.FS) files.FS { return &minimal{base: base} }
 
-// Log returns the file system of a log that runs on On(base). Unlike that of wal.NewFS it closes no idle files, so it starts
-// no timer that keeps base in memory.
-func Log(base vfs.FS) vfs.FS { return ownfs.Adapt(On(base)) }
+// Log returns the file system of a log that runs on On(base). It lacks the timer that closes idle files, so a
+// script makes the same calls each time.
+func Log(base vfs.FS) vfs.FS { return wal.NewFS(On(base)).(*vfs.Pool).FS }
 
 type minimal struct {
 	files.FS // nil
