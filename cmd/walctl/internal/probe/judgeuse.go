@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"syscall"
 	"time"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 // checkSync judges the syncs that were tried, or why there was none.
@@ -16,7 +18,7 @@ func (f *Facts) checkSync(l *findings) {
 		l.add(Note, "sync", "No sync was tried, since the file system is read-only.", "", "")
 	case errors.Is(err, fs.ErrPermission):
 		l.add(Warning, "permission", "This user may not create files in "+f.Dir+".", "The log's user must. No sync was tried.", "Run the doctor as the user of the log.")
-	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+	case vfs.IsFull(err):
 		l.add(Bad, "space", "There is no space for a file of a few KiB.", "Appends return ErrNoSpace.", "Free some space, or raise the quota.")
 	case err != nil:
 		l.add(Bad, "sync", fmt.Sprintf("A sync failed: %v.", err), "The log takes no appends after a failed sync.", "Look at the kernel's log, and replace the disk if it reports errors.")

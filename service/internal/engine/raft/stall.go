@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -36,8 +37,8 @@ func IsShortage(err error) bool {
 	if errors.Is(err, wal.ErrFailed) {
 		return false
 	}
-	causes := []error{wal.ErrNoSpace, syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE}
-	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+	causes := []error{wal.ErrNoSpace, syscall.EMFILE, syscall.ENFILE}
+	return vfs.IsFull(err) || slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
 // Stall returns an error while a write waits for space or for a descriptor. Calls that write to the

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/internal/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/internal/engine/raft"
@@ -128,7 +128,7 @@ func (p *Replica) Scrub(pace func(size int) error) {
 		return
 	}
 	err := p.readAll(pace)
-	if errors.Is(err, syscall.EIO) { // a sector that cannot be read
+	if vfs.IsUnreadable(err) {
 		p.Isolate(reason.New(reason.Corrupt, "%s: %w", p.Name, err))
 	} else {
 		p.Isolate(storage.Translate(p.Name, err))

@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 
 	"github.com/tidemark/tidemark/internal/shellquote"
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/service/internal/entry"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
@@ -50,7 +50,7 @@ func ReasonOf(err error) reason.Reason {
 		return reason.UnknownOutcome
 	case errors.Is(err, wal.ErrFailed):
 		return reason.Failed
-	case errors.Is(err, wal.ErrNoSpace), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+	case errors.Is(err, wal.ErrNoSpace), vfs.IsFull(err):
 		return reason.NoSpace
 	case errors.Is(err, wal.ErrCorrupt), errors.Is(err, wal.ErrNeedsJournal), errors.Is(err, wal.ErrRestored), errors.Is(err, wal.ErrOwned),
 		errors.Is(err, entry.ErrMalformed):

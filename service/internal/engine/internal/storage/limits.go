@@ -7,8 +7,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"syscall"
 
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -57,7 +57,7 @@ func (s *Space) NoteFailure(err error) {
 	if err == nil || s.disk.Files == nil || ReasonOf(err) != reason.NoSpace {
 		return
 	}
-	byDisk := errors.Is(err, wal.ErrNoSpace) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) // not by the reserve
+	byDisk := errors.Is(err, wal.ErrNoSpace) || vfs.IsFull(err) // not by the reserve
 	if byDisk && s.lackOfBytes() == nil && s.lackOfInodes() == nil {
 		s.refused.Store(reason.New(reason.NoSpace, "the disk seems to have room, but has refused a write; "+
 			"check its quotas, or trim or delete a log that is not compacted: %s", reason.InfoOf(err).Message))
