@@ -25,7 +25,8 @@ of DIR, and prints percentiles. Then it opens a log there, and measures how many
 appends of 256 bytes a second are durable with 1, 8 and 64 writers. Each writer
 waits for its append before the next one. The last column says what the sync time
 alone would allow: all writers share each sync, and nothing else takes time. Other
-programs that use the disk meanwhile change all figures.
+programs that use the disk meanwhile change all figures. On Windows, the clock is too
+coarse for a fast write. Each time is then the mean of several writes.
 
 fsync-test takes about ten times the time of -for. It writes up to 96 MiB at a time
 into a new directory in DIR, and removes it, also after Ctrl-C. It refuses to start

@@ -26,7 +26,7 @@ var families = []family{
 		"It is in memory: a power loss or a restart takes the whole log.", useLocal},
 	{"nfs nfs4 cifs smb3 smbfs afs ceph lustre gfs2 ocfs2 beegfs gpfs fuse.sshfs fuse.s3fs fuse.gcsfuse fuse.rclone fuse.glusterfs fuse.ceph-fuse", Bad,
 		"It is a network file system. Locks and syncs depend on other machines, and the log can lose records or get two writers.", useLocal},
-	{"9p virtiofs vboxsf prl_fs vmhgfs fuse.vmhgfs-fuse fuse.grpcfuse", Bad,
+	{"9p drvfs virtiofs fakeowner vboxsf prl_fs fuse.prl_fsd vmhgfs fuse.vmhgfs-fuse fuse.grpcfuse fuse.osxfs", Bad,
 		"It is a directory of the host, and the host need not write to its disk at a sync.", "Put the log on a disk of the virtual machine, or on a volume."},
 	{"vfat exfat msdos ext2 minix hpfs", Bad,
 		"It has no journal, so a power loss can damage its directories.", useLocal},

@@ -76,6 +76,8 @@ func TestMountOptionsThatLoseData(t *testing.T) {
 		{mount("fuse.mergerfs"), "file_system", Warning},
 		{mount("f2fs"), "file_system", Warning},
 		{mount("9p"), "file_system", Bad},
+		{mount("fakeowner"), "file_system", Bad}, // Docker Desktop for Mac stacks it on virtiofs
+		{mount("drvfs"), "file_system", Bad},     // a drive of Windows under WSL 1
 		{mount("vfat"), "file_system", Bad},
 		{mount("newfs"), "file_system", Note},
 		{mount("xfs"), "file_system", OK},
@@ -188,6 +190,23 @@ func TestSummaryHasPercentiles(t *testing.T) {
 	one := summary([]time.Duration{7})
 	require.Equal(t, []time.Duration{7, 7, 7}, []time.Duration{one.P50, one.P999, one.Max})
 	require.Zero(t, summary(nil))
+}
+
+func TestCallsShorterThanAStepOfTheClockGetTheirTime(t *testing.T) {
+	for _, step := range []time.Duration{1, 500 * time.Microsecond, 15600 * time.Microsecond} {
+		median := func(call time.Duration) time.Duration {
+			var watch stopwatch
+			for now := step / 3; watch.readings < 32; now += call {
+				watch.note((now + call).Truncate(step) - now.Truncate(step))
+			}
+			return summary(watch.times).P50
+		}
+		inMemory := Cost{Synced: median(6 * time.Microsecond), Unsynced: median(5 * time.Microsecond)}
+		require.True(t, inMemory.Free(), "step %v: %+v", step, inMemory)
+		onDisk := Cost{Synced: median(50 * time.Microsecond), Unsynced: inMemory.Unsynced}
+		require.InEpsilon(t, 50*time.Microsecond, onDisk.Synced, 0.01, step)
+		require.False(t, onDisk.Free(), "step %v: %+v", step, onDisk)
+	}
 }
 
 func TestMicroHasThreeDigits(t *testing.T) {

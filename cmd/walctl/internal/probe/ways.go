@@ -88,9 +88,9 @@ func TrySync(ctx context.Context, dir string) (c Cost, err error) {
 	return c, err
 }
 
-// measure writes and syncs blocks for the time d, but at most calls times and at least once. It
-// returns how long each took.
-func (w *way) measure(ctx context.Context, name string, d time.Duration, calls int) (times []time.Duration, err error) {
+// measure writes and syncs blocks for the time d, until it has at least one and at most so many
+// readings of a [stopwatch]. It returns how long each call took.
+func (w *way) measure(ctx context.Context, name string, d time.Duration, readings int) (times []time.Duration, err error) {
 	file, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
@@ -109,10 +109,10 @@ func (w *way) measure(ctx context.Context, name string, d time.Duration, calls i
 			return nil, err
 		}
 	}
-	times = make([]time.Duration, 0, calls)
+	watch := stopwatch{times: make([]time.Duration, 0, readings)}
 	block, off := alignedBlock(), int64(0)
 	end := time.Now().Add(d)
-	for ctx.Err() == nil && len(times) < calls {
+	for ctx.Err() == nil && watch.readings < readings && len(watch.times) < maxCalls {
 		if off == fileSize {
 			if off = 0; !w.once {
 				if err := w.ready(file); err != nil {
@@ -130,12 +130,35 @@ func (w *way) measure(ctx context.Context, name string, d time.Duration, calls i
 			}
 		}
 		now := time.Now()
-		times = append(times, now.Sub(start))
-		if off += blockSize; now.After(end) {
+		watch.note(now.Sub(start))
+		off += blockSize
+		if now.After(end) && watch.readings > 0 {
 			break
 		}
 	}
-	return times, nil
+	return watch.times, nil
+}
+
+// A stopwatch collects the times of calls, also with a clock whose step is longer than a call. That of Windows
+// is up to 15.6 ms. The calls during which the clock stood still share the next step.
+type stopwatch struct {
+	times    []time.Duration // none is 0
+	readings int             // how often the clock has advanced
+	waiting  int             // calls that have no time yet
+}
+
+// note takes what the clock has shown for a call.
+func (s *stopwatch) note(shown time.Duration) {
+	s.waiting++
+	if shown == 0 {
+		return
+	}
+	each := max(1, shown/time.Duration(s.waiting))
+	for range s.waiting {
+		s.times = append(s.times, each)
+	}
+	s.readings++
+	s.waiting = 0
 }
 
 // summary sorts times.
