@@ -45,9 +45,8 @@ func RawScan(dir string, total int64, size int, d time.Duration) (rate float64, 
 	b := make([]byte, max(1, (1<<20)/frame)*frame)
 	table := crc32.MakeTable(crc32.Castagnoli)
 	end := time.Now().Add(d)
-	for first := true; first || time.Now().Before(end); first = false {
-		var records int
-		start := time.Now()
+	start, records := time.Now(), 0
+	for rate == 0 || time.Now().Before(end) {
 		for off := int64(0); off < total; off += int64(len(b)) {
 			n, err := file.ReadAt(b, off)
 			if err != nil && err != io.EOF {
@@ -58,7 +57,10 @@ func RawScan(dir string, total int64, size int, d time.Duration) (rate float64, 
 				records++
 			}
 		}
-		rate = max(rate, float64(records)/time.Since(start).Seconds())
+		if took := time.Since(start); took > 0 { // with a coarse clock, several passes share a step
+			rate = max(rate, float64(records)/took.Seconds())
+			start, records = time.Now(), 0
+		}
 	}
 	return rate, nil
 }

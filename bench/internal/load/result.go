@@ -94,13 +94,23 @@ func measured(dir string, do func() (records, bytes int64, all []*samples, err e
 	start := time.Now()
 	var all []*samples
 	r.Records, r.Bytes, all, err = do()
-	r.Took = time.Since(start)
+	r.Took = sinceAtLeastAStep(start)
 	after := usageOf(dir)
 	r.CPU, r.Switches, r.Allocs = after.cpu-before.cpu, after.switches-before.switches, after.allocs-before.allocs
 	r.Disk = after.disk.less(before.disk)
 	r.Resident = resident()
 	r.Latency = latencyOf(all)
 	return r, err
+}
+
+// sinceAtLeastAStep is time.Since, but waits until the clock has advanced. On Windows its step is up to 15.6 ms,
+// and a time of 0 would give an infinite rate.
+func sinceAtLeastAStep(start time.Time) time.Duration {
+	for {
+		if took := time.Since(start); took > 0 {
+			return took
+		}
+	}
 }
 
 // clients runs do on n goroutines at once. It returns their samples and the first error.
