@@ -23,6 +23,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
@@ -101,6 +102,9 @@ func (s *store) put(ctx context.Context, name string, data []byte, replaces stri
 	out, err := s.client.PutObject(ctx, in, func(o *s3.Options) {
 		// This code says that another request was under way, and nothing about the condition.
 		o.Retryer = retry.AddWithErrorCodes(o.Retryer, "ConditionalRequestConflict")
+		if retryer, ok := o.Retryer.(aws.RetryerV2); ok {
+			o.Retryer = pacedPuts{retryer}
+		}
 	})
 	// If an answer is lost, the next attempt conflicts with the first. The contract allows that: a put
 	// may have taken effect after any error.
@@ -117,6 +121,22 @@ func (s *store) put(ctx context.Context, name string, data []byte, replaces stri
 		return *out.ETag, nil
 	}
 	return "", s.failed("put", name, err)
+}
+
+// pacedPuts repeats a put that has got the status 429, and waits a second longer before it does. Cloudflare R2 takes one
+// put a second for each key. The SDK's own pauses are random, and all of them may end within that second.
+type pacedPuts struct{ aws.RetryerV2 }
+
+func (p pacedPuts) IsErrorRetryable(err error) bool {
+	return status(err) == http.StatusTooManyRequests || p.RetryerV2.IsErrorRetryable(err)
+}
+
+func (p pacedPuts) RetryDelay(attempt int, cause error) (time.Duration, error) {
+	delay, err := p.RetryerV2.RetryDelay(attempt, cause)
+	if status(cause) == http.StatusTooManyRequests {
+		delay += time.Second
+	}
+	return delay, err
 }
 
 func (s *store) Get(ctx context.Context, name string, limit int, dst []byte) ([]byte, string, error) {
