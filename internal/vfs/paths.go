@@ -56,6 +56,23 @@ func evalSymlinks(path string) (string, error) {
 
 func (w *wrapFS) realPath(path string) string { return w.base.realPath(path) }
 
+// IsSame reports whether two names lead to the same file or directory. It follows no symbolic link at their ends.
+// On a file system that ignores case, names that differ may do so.
+func IsSame(fsys FS, a, b string) bool { return a == b || fsys.isSame(a, b) }
+
+func (Sealed) isSame(string, string) bool { return false }
+
+func (osFS) isSame(a, b string) bool {
+	first, err := os.Lstat(a)
+	if err != nil {
+		return false
+	}
+	second, err := os.Lstat(b)
+	return err == nil && os.SameFile(first, second)
+}
+
+func (w *wrapFS) isSame(a, b string) bool { return w.base.isSame(a, b) }
+
 // KnowsJournals reports whether fsys takes care of the records that only a journal has.
 func KnowsJournals(fsys FS) bool { return fsys.knowsJournals() }
 

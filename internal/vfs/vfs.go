@@ -129,10 +129,11 @@ type private interface {
 	// space implements [SpaceOf].
 	space(dir string) (Space, error)
 
-	// These implement [HasFile], [IsRegular], [RealPath] and [KnowsJournals].
+	// These implement [HasFile], [IsRegular], [RealPath], [IsSame] and [KnowsJournals].
 	hasFile(name string) bool
 	isSpecial(name string) bool
 	realPath(path string) string
+	isSame(a, b string) bool
 	knowsJournals() bool
 
 	// copyAccess implements [CopyAccess].

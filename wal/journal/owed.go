@@ -103,7 +103,7 @@ func (j *Journal) owedBelow(dir string) []target {
 	if j.owesNothing() {
 		return nil
 	}
-	name, isBelow := redo.NameBelow(j.place.RealPath, vfs.RealPath(j.files, dir))
+	name, isBelow := redo.NameBelow(j.place.RealPath, j.place.Resolve(j.files, dir))
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	list := j.mu.owed.below(dir)

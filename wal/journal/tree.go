@@ -70,7 +70,7 @@ func (t *tree) Lock(name string) (vfs.LockedDir, error) {
 	if _, ok := redo.NameBelow(j.root, path); !ok {
 		return j.options.FS.Lock(name)
 	}
-	d := &directory{tree: &tree{vfs.Journaled{FS: j.files}, j}, path: path, realPath: vfs.RealPath(t, path), name: j.place.Names(t, path)[0],
+	d := &directory{tree: &tree{vfs.Journaled{FS: j.files}, j}, path: path, realPath: j.place.Resolve(t, path), name: j.place.Names(t, path)[0],
 		lockName: name, creating: chansync.NewMutex()}
 	if err := j.checkNotOwed(path); err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func (t *tree) Mkdir(dir string) error {
 type directory struct {
 	*tree
 	path, lockName string
-	realPath       string // without symbolic links
+	realPath       string // see redo.Root.Resolve
 	name           string // below the root, with slashes
 
 	lock     vfs.LockedDir // nil: it keeps none,

@@ -22,18 +22,45 @@ type Root struct {
 	Path     string
 	RealPath string // without symbolic links
 	journal  segment.LogID
+
+	spellings *spellings
+}
+
+// rootAt returns the root at path, without the id of its journal.
+func rootAt(fsys vfs.FS, path string) Root {
+	return Root{Path: path, RealPath: vfs.RealPath(fsys, path), spellings: new(spellings)}
 }
 
 // ReadRoot reads the id of the journal in the root at path.
 func ReadRoot(fsys vfs.FS, path string) (Root, error) {
 	front, err := readFront(fsys, filepath.Join(path, Dir))
-	return Root{path, vfs.RealPath(fsys, path), front.Log}, err
+	root := rootAt(fsys, path)
+	root.journal = front.Log
+	return root, err
 }
 
-// Names returns the names that dir has below r, with slashes. That of its real path comes first, since a
-// link may lead elsewhere later.
+// Resolve returns the one path that r knows dir by. It has no symbolic links, and its part below r is spelled as on the disk.
+func (r Root) Resolve(fsys vfs.FS, dir string) string {
+	return r.respell(fsys, vfs.RealPath(fsys, dir))
+}
+
+func (r Root) respell(fsys vfs.FS, realDir string) string {
+	name, ok := NameBelow(r.RealPath, realDir)
+	if !ok {
+		return realDir
+	}
+	path := r.RealPath
+	for element := range strings.SplitSeq(name, "/") {
+		path = r.spellings.of(fsys, path, element)
+	}
+	return path
+}
+
+// Names returns the names that dir has below r, with slashes. That of [Root.Resolve] comes first, since a
+// link may lead elsewhere later. Older releases have marked a log with one of the others.
 func (r Root) Names(fsys vfs.FS, dir string) (names []string) {
-	for _, pair := range [][2]string{{r.RealPath, vfs.RealPath(fsys, dir)}, {r.Path, dir}} {
+	realDir := vfs.RealPath(fsys, dir)
+	for _, pair := range [][2]string{{r.RealPath, r.respell(fsys, realDir)}, {r.RealPath, realDir}, {r.Path, dir}} {
 		if name, ok := NameBelow(pair[0], pair[1]); ok {
 			names = append(names, name)
 		}

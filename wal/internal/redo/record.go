@@ -55,8 +55,8 @@ func (t Target) Compare(other Target) int { return cmp.Compare(t.Name, other.Nam
 // Path returns where the segment was when the journal in root got its records.
 func (t Target) Path(root string) string { return filepath.Join(root, filepath.FromSlash(t.Name)) }
 
-// IsAt reports whether the file at path, which has the salt of t, is t and no copy of it. Links may lead
-// to it, and its directory may have been renamed.
+// IsAt reports whether the file at path, which has the salt of t, is t and no copy of it. Links or another
+// spelling may lead to it, and its directory may have been renamed.
 func (t Target) IsAt(fsys vfs.FS, root, path string) bool {
 	was := t.Path(root)
 	switch {
@@ -65,7 +65,8 @@ func (t Target) IsAt(fsys vfs.FS, root, path string) bool {
 	case filepath.Base(was) != filepath.Base(path):
 		return false
 	}
-	if vfs.RealPath(fsys, was) == vfs.RealPath(fsys, path) {
+	realWas, realPath := vfs.RealPath(fsys, was), vfs.RealPath(fsys, path)
+	if vfs.IsSame(fsys, filepath.Dir(realWas), filepath.Dir(realPath)) { // a copy by hard links has the same file in another directory
 		return true
 	}
 	salt, err := saltAt(fsys, was, func() []Target { return []Target{t} })

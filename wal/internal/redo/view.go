@@ -153,7 +153,7 @@ func (v *view) waitsFor(dir string) bool {
 	if vfs.HasFile(v.fs, filepath.Join(dir, segment.FrontName)) {
 		return false
 	}
-	names := Root{Path: v.root, RealPath: vfs.RealPath(v.fs, v.root)}.Names(v.fs, dir)
+	names := rootAt(v.fs, v.root).Names(v.fs, dir)
 	return slices.ContainsFunc(v.writes.Targets(), func(t Target) bool { return slices.Contains(names, filepath.ToSlash(filepath.Dir(t.Name))) })
 }
 
