@@ -44,7 +44,8 @@ import (
 //   - [ErrRestored]: the log is a copy or has given up records, and Options.RefuseRestored is set. Or
 //     Options.CoveredLSN would undo a restore.
 //   - [CorruptError]: durable data is damaged. The error has the path, the offset and the LSN.
-//     Restore a copy, or open the log with [PointInTime] to keep the records before the damage. A
+//     First run walctl repair, which repairs what it can without any loss. If damage stays,
+//     restore a copy, or open the log with [PointInTime] to keep the records before the damage. A
 //     raft node that does one of these must join its group again as a new node. See also
 //     Options.PassDamage.
 //   - [UnreadableError]: a bad sector may hide the end of the log, or its newest meta. Run walctl repair.

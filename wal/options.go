@@ -97,6 +97,7 @@ type Options struct {
 
 	// FilePerm has the permissions of new files on Unix, before the umask. The log adds 0600. By
 	// default the files get the permissions of the directory. FilePerm has no effect if FS is set.
+	// If root opens a log, new files belong to the owner of the directory.
 	FilePerm fs.FileMode
 
 	// SegmentSize is the size of the largest segment in bytes, from MinSegmentSize to
@@ -292,7 +293,7 @@ type Options struct {
 	// Logger gets a line for each thing that Open recovered, and for damage, a failure, a full disk
 	// and a slow or stuck sync. By default [slog.Default] gets the warnings and errors, except for slow
 	// syncs. The handler runs on the goroutine of the hooks. So it may be slow, and may call any method
-	// of the log except for Close.
+	// of the log except for Close. It also gets a line when the log begins to refuse appends, and when it takes them again.
 	Logger *slog.Logger
 
 	// Hooks are functions that the log calls when something has happened. By default there are none.
@@ -333,7 +334,7 @@ type Hooks struct {
 	//
 	// To resign, signal the raft loop through a buffered channel. The loop transfers the leadership
 	// to the follower with the most entries. It repeats that in each tick while SyncAge is above
-	// StuckAfter, and must not wait for the disk itself. adapter/etcdraft/election_test.go does this.
+	// StuckAfter, and must not wait for the disk itself.
 	Stuck func(age time.Duration)
 }
 
