@@ -63,7 +63,7 @@ func (l *testLog) stored() (pieces []recovery.Piece) {
 func (l *testLog) hides(dir string, texts ...string) {
 	l.t.Helper()
 	l.settle()
-	for name, data := range files(l.t, l.fs, dir) {
+	for name, data := range filesOf(l.t, l.fs, dir) {
 		for _, text := range texts {
 			require.False(l.t, strings.Contains(data, text), "%s has %q", name, text)
 		}

@@ -38,7 +38,7 @@ func cp(t testing.TB, fsys FS, from, dir string, names ...string) {
 
 // quarantined returns the content of the files in dir that were set aside.
 func quarantined(t testing.TB, fsys FS, dir string) backup {
-	all := files(t, fsys, dir)
+	all := filesOf(t, fsys, dir)
 	maps.DeleteFunc(all, func(name, _ string) bool { return filepath.Ext(name) != segment.QuarantinedExt })
 	return all
 }

@@ -63,8 +63,8 @@ func rot(t testing.TB, fsys FS, path, text string) {
 // backup has the content of each file of a directory.
 type backup map[string]string
 
-// files copies a directory as cp does.
-func files(t testing.TB, fsys FS, dir string) backup {
+// filesOf copies a directory as cp does.
+func filesOf(t testing.TB, fsys FS, dir string) backup {
 	t.Helper()
 	b := backup{}
 	for _, name := range list(t, fsys, dir) {
@@ -73,7 +73,7 @@ func files(t testing.TB, fsys FS, dir string) backup {
 	return b
 }
 
-func (l *testLog) files() backup { return files(l.t, l.fs, l.dir) }
+func (l *testLog) files() backup { return filesOf(l.t, l.fs, l.dir) }
 
 // rawLog is a log whose segments the test writes.
 type rawLog struct {

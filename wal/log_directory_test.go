@@ -32,7 +32,7 @@ func TestLogStaysInItsDirectoryAfterChdir(t *testing.T) {
 	later()
 	v.is(1, l.LastLSN())
 	l.exact(1, l.LastLSN())
-	require.Empty(t, files(t, l.fs, "log"))
+	require.Empty(t, filesOf(t, l.fs, "log"))
 }
 
 // TestLogEndsWhenItsDirectoryIsReplaced, moved away or removed: what is there now stays as it
@@ -59,7 +59,7 @@ func TestLogEndsWhenItsDirectoryIsReplaced(t *testing.T) {
 			replace(t, dir, old)
 			there := backup{}
 			if name != "moved" {
-				there = files(t, l.fs, dir)
+				there = filesOf(t, l.fs, dir)
 			}
 
 			l.truncateFront(l.Segments()[4].First)
@@ -78,7 +78,7 @@ func TestLogEndsWhenItsDirectoryIsReplaced(t *testing.T) {
 			if name == "moved" {
 				require.NoDirExists(t, dir)
 			} else {
-				require.Equal(t, there, files(t, l.fs, dir))
+				require.Equal(t, there, filesOf(t, l.fs, dir))
 			}
 			l.dir = old
 			l.openAgain().is(first, last)
@@ -112,10 +112,10 @@ func TestCloseLeavesAnotherDirectoryAlone(t *testing.T) {
 	l.makeNext()
 	require.NoError(t, os.Rename(dir, old))
 	require.NoError(t, os.CopyFS(dir, os.DirFS(old)))
-	there := files(t, l.fs, dir)
+	there := filesOf(t, l.fs, dir)
 	require.Contains(t, there, "0000000000000005.seg")
 	l.close()
-	require.Equal(t, there, files(t, l.fs, dir))
+	require.Equal(t, there, filesOf(t, l.fs, dir))
 	l.dir = old
 	l.openAgain().is(1, last)
 }
@@ -185,7 +185,7 @@ func TestBackupByHardLinksStaysAsItWas(t *testing.T) {
 		l.truncateBack(last)
 		l.fillSegments(4).truncateFront(last + 2)
 		l.fill(3).reopen().fill(3).close()
-		require.Equal(t, was, files(t, l.fs, backup))
+		require.Equal(t, was, filesOf(t, l.fs, backup))
 		b := openAt(t, backup, l.opts)
 		require.Equal(t, [2]LSN{1, last}, [2]LSN{b.FirstLSN(), b.LastLSN()})
 	})
@@ -256,7 +256,7 @@ func TestBackupByHardLinksOfAnOpenLog(t *testing.T) {
 			if round == 1 {
 				l.reopen()
 			}
-			now := files(t, l.fs, backup)
+			now := filesOf(t, l.fs, backup)
 			delete(was, active)
 			delete(now, active)
 			require.Equal(t, was, now)
@@ -267,7 +267,7 @@ func TestBackupByHardLinksOfAnOpenLog(t *testing.T) {
 				require.NotEmpty(t, r.Data)
 			}
 			require.NoError(t, b.Close())
-			for name := range files(t, l.fs, backup) {
+			for name := range filesOf(t, l.fs, backup) {
 				require.NoError(t, l.fs.Remove(filepath.Join(backup, name)))
 			}
 		}
@@ -283,7 +283,7 @@ func TestOpenOfABackupWritesNothingWhereTheLogAppends(t *testing.T) {
 		pass(time.Second) // the last group is proved
 		backup := l.dir + ".backup"
 		require.NoError(t, mem.Mkdir(backup))
-		for name := range files(t, mem, l.dir) {
+		for name := range filesOf(t, mem, l.dir) {
 			require.NoError(t, mem.Link(filepath.Join(l.dir, name), filepath.Join(backup, name)))
 		}
 		var opened atomic.Bool

@@ -83,9 +83,9 @@ func TestOnlyAWriterThatCanOpenTheLogFlipsABitBack(t *testing.T) {
 		require.Equal(t, LSN(5), l.viewOn(flipped()).LastLSN())
 		mem := flipped()
 		require.NoError(t, mem.Remove(segment2))
-		before := files(t, mem, "log")
+		before := filesOf(t, mem, "log")
 		refused(t, mem, Options{}, ErrCorrupt)
-		require.Equal(t, before, files(t, mem, "log"), "a log with other damage stays as it is")
+		require.Equal(t, before, filesOf(t, mem, "log"), "a log with other damage stays as it is")
 
 		var logged lines
 		l.opts.ExpectLSN, l.opts.Logger = 6, logged.logger()

@@ -136,7 +136,7 @@ func TestABadSectorShowsAReadOnlyLogNoTruncatedRecord(t *testing.T) {
 func TestPointInTimeCutsNoCheckpointAtABadSector(t *testing.T) {
 	bubble(t, Options{SegmentSize: small}, func(t *testing.T, l *testLog) {
 		l.fill(100).reopen().fill(100).reopen().fill(100).checkpoint("copy")
-		for name, bytes := range files(t, l.fs, "copy") {
+		for name, bytes := range filesOf(t, l.fs, "copy") {
 			for off := int64(page); off < int64(len(bytes)) && name != segment.FrontName; off += page {
 				s := &sector{path: filepath.Join("copy", name), off: off, size: page}
 				k, err := Open("copy", &Options{FS: s.on(l.memory().Clone()), Recovery: PointInTime, ReuseLSNs: true})

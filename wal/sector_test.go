@@ -50,7 +50,7 @@ func (s *sector) on(base FS) FS {
 
 // sectorOf returns the page with record lsn.
 func (l *testLog) sectorOf(lsn LSN) *sector {
-	for name, bytes := range files(l.t, l.memory().Clone(), l.dir) {
+	for name, bytes := range filesOf(l.t, l.memory().Clone(), l.dir) {
 		if at := strings.Index(bytes, l.want[lsn]); at >= 0 {
 			return &sector{path: filepath.Join(l.dir, name), off: int64(at) / page * page, size: page}
 		}
@@ -108,7 +108,7 @@ func eachPast(t *testing.T, f func(t *testing.T, p *past)) {
 						l.close()
 					}
 					p.mem = l.memory().Clone()
-					p.files = files(t, p.mem, "log")
+					p.files = filesOf(t, p.mem, "log")
 					f(t, p)
 				})
 			})

@@ -187,7 +187,7 @@ func TestReclaimDropsEachBadSector(t *testing.T) {
 			opened++
 			require.NoError(t, err)
 			require.NoError(t, errors.Join(l.TruncateFront(21), l.Reclaim(t.Context()), l.Close()), "%s at %d", name, page)
-			require.NotContains(t, files(t, mem, "log"), name, "at %d", page)
+			require.NotContains(t, filesOf(t, mem, "log"), name, "at %d", page)
 			require.Equal(t, "meta", string(closed.on(mem).is(21, 20).Meta()))
 		}
 	}
