@@ -208,6 +208,9 @@ func (d *osDir) Check() error {
 		return nil
 	}
 	open, err := d.dir.Stat()
+	if errors.Is(err, fs.ErrNotExist) { // see staler
+		return PathError("find", d.path, ErrMoved)
+	}
 	if err != nil {
 		return err
 	}
