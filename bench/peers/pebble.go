@@ -150,6 +150,10 @@ func (l *pebbleLog) Append(data []byte) error {
 	if l.relaxed {
 		return l.write(data, nil)
 	}
+	return l.AppendDurable(data)
+}
+
+func (l *pebbleLog) AppendDurable(data []byte) error {
 	s := slots.Get().(*slot)
 	defer slots.Put(s)
 	if err := l.write(data, s); err != nil {

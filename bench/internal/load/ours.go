@@ -141,6 +141,14 @@ func (t *tidemark) AppendAndForget(data []byte) error {
 	return err
 }
 
+func (t *tidemark) AppendDurable(data []byte) error {
+	p, err := t.log.AppendAsync(data)
+	if err != nil {
+		return err
+	}
+	return p.Wait(context.Background())
+}
+
 func (t *tidemark) Slots(n int) { t.slots = make([]wal.Pending, n) }
 
 func (t *tidemark) AppendAsync(slot int, data []byte) (err error) {

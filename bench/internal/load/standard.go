@@ -31,6 +31,9 @@ func Standard() (list []Workload) {
 	for _, n := range []int{1, 8, 64} {
 		list = append(list, Computing(n, CommonSize, computing))
 	}
+	for _, n := range []int{8, 64, 256} {
+		list = append(list, Mixed(n, CommonSize, Waiting), Mixed(n, CommonSize, NotWaiting))
+	}
 	for _, rate := range openLoopRates {
 		list = append(list, OpenLoop(rate, CommonSize))
 	}

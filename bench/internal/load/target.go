@@ -80,6 +80,14 @@ type Forgetter interface {
 	AppendAndForget(data []byte) error
 }
 
+// Chooser lets each append of a log with Options.Relaxed choose its durability.
+type Chooser interface {
+	Forgetter
+
+	// AppendDurable returns when the record is durable.
+	AppendDurable(data []byte) error
+}
+
 // Scanner reads all records in order.
 type Scanner interface {
 	// Scan returns the number of records, and how many bytes of data they have.
