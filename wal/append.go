@@ -183,13 +183,27 @@ func (l *Log) pending(p commit.Place, err error) (Pending, error) {
 // of [Log.Append]. The log remembers the last 64 times that it lost appends. For one that it lost earlier,
 // Wait may return [ErrUnknownOutcome] instead of the cause.
 func (p Pending) Wait(ctx context.Context) error {
-	if p.line == nil {
-		return fmt.Errorf("wal: Wait of a Pending that no append returned: %w", ErrNotFound)
-	}
-	if err := ctx.Err(); err != nil {
+	if err := p.mayWait(ctx); err != nil {
 		return err
 	}
 	return p.line.Wait(ctx, p.seq)
+}
+
+// WaitWritten returns when [Log.Append] would. Under SyncInterval and SyncNone, that is once the operating system has the
+// append: it then survives a crash of the process, and readers see it. WaitWritten starts no sync there, and waits for none.
+// Under SyncAlways it is [Pending.Wait]. The errors are those of Wait.
+func (p Pending) WaitWritten(ctx context.Context) error {
+	if err := p.mayWait(ctx); err != nil {
+		return err
+	}
+	return p.line.WaitWritten(ctx, p.seq)
+}
+
+func (p Pending) mayWait(ctx context.Context) error {
+	if p.line == nil {
+		return fmt.Errorf("wal: Wait of a Pending that no append returned: %w", ErrNotFound)
+	}
+	return ctx.Err()
 }
 
 // Done returns a channel that is closed once the append is durable or has failed. [Pending.Wait]

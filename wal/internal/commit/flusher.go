@@ -21,12 +21,10 @@ const (
 
 // flusher is the goroutine that leads if no caller does. It writes appends without a waiting
 // caller, and makes background syncs and marks. It ends when nothing is due, so thousands of logs
-// that wait for their timers keep no stacks. In a relaxed log it sleeps instead, since it must
-// notice the end of a sync.
+// that wait for their timers keep no stacks.
 type flusher struct {
-	timer *time.Timer   // wakes it at due.armed
-	kick  chan struct{} // holds one: the sleeping goroutine must look again
-	work  func()        // is run; a go statement with it allocates nothing
+	timer *time.Timer // wakes it at due.armed
+	work  func()      // is run; a go statement with it allocates nothing
 	ended sync.WaitGroup
 
 	running, stopped bool // under Line.mu
@@ -61,9 +59,6 @@ func (f *flusher) start(l *Line) {
 		defer l.mu.Unlock()
 		f.wake()
 	})
-	if l.Relaxed {
-		f.kick = make(chan struct{}, 1)
-	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f.wake()
@@ -72,7 +67,6 @@ func (f *flusher) start(l *Line) {
 func (f *flusher) end(l *Line) {
 	l.mu.Lock()
 	f.stopped = true
-	f.wake()
 	f.timer.Stop()
 	l.mu.Unlock()
 	f.ended.Wait()
@@ -84,29 +78,13 @@ func (f *flusher) wake() {
 		f.running = true
 		f.ended.Add(1)
 		go f.work()
-		return
-	}
-	select {
-	case f.kick <- struct{}{}:
-	default:
 	}
 }
 
 func (f *flusher) run(l *Line) {
 	defer f.ended.Done()
-	for {
-		due, stays := l.arm()
-		switch {
-		case due:
-			l.flushDue()
-		case !stays:
-			return
-		default:
-			select {
-			case <-f.kick:
-			case <-l.syncer.Woken():
-			}
-		}
+	for l.arm() {
+		l.flushDue()
 	}
 }
 
@@ -122,9 +100,9 @@ func (l *Line) wakeFlusher(now time.Time) {
 	}
 }
 
-// arm reports whether the flusher has work now. If not, it sets the timer, and reports whether the
-// goroutine stays. If something is due and a goroutine leads, the leader does it, or wakes the flusher.
-func (l *Line) arm() (due, stays bool) {
+// arm reports whether the flusher has work now. If not, it sets the timer, and the goroutine must
+// end. If something is due and a goroutine leads, the leader does it, or wakes the flusher.
+func (l *Line) arm() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f, now := &l.flusher, time.Now()
@@ -133,13 +111,13 @@ func (l *Line) arm() (due, stays bool) {
 		l.setTimer(at, now)
 	case work && l.mu.freeLead != nil:
 		l.mu.due.armed = at
-		return true, true
+		return true
 	default:
 		l.mu.due.armed = time.Time{}
 		f.timer.Stop()
 	}
-	f.running = l.Relaxed && !f.stopped
-	return false, f.running
+	f.running = false
+	return false
 }
 
 // setTimer makes the flusher wake at that time. Requires mu.
@@ -160,7 +138,7 @@ func (l *Line) dueAt(now time.Time) (at time.Time, work bool) {
 // writeAt returns when the flusher must write or sync, or false. Requires mu.
 func (l *Line) writeAt(now time.Time) (at time.Time, work bool) {
 	switch q := &l.mu.queue; {
-	case l.mu.failed != nil, l.mu.closed, l.mu.gather.waits():
+	case l.mu.failed != nil, l.mu.closed, !l.Relaxed && l.mu.gather.waits():
 		return at, false
 	case len(q.buf) > WriteSize, l.passiveWaits(), l.syncer.Finished():
 		return now, true
@@ -193,15 +171,7 @@ func (l *Line) writeAfter() time.Duration {
 
 // passiveWaits reports whether a caller that cannot lead needs a leader. Requires mu.
 func (l *Line) passiveWaits() bool {
-	if l.mu.riders.n > 0 {
-		return true
-	}
-	for w := l.mu.waiters.head; w != nil; w = w.next {
-		if w.passive && !l.isSyncing(w.want) {
-			return true
-		}
-	}
-	return false
+	return l.mu.riders.n > 0 && !l.syncWaits() || l.needsLeader(true) != nil
 }
 
 // syncDue reports whether SyncAfter has passed since the oldest unsynced write. Requires mu.

@@ -49,10 +49,14 @@ func (g *gate) open() {
 
 // outcome returns the outcome of the append at position seq, or errUndecided. The gate must have woken its rider.
 func (g *gate) outcome(seq uint64) error {
-	if o := g.trouble.Load(); o != nil && seq >= o.first {
-		return o.errs[seq-o.first]
+	o := g.trouble.Load()
+	switch {
+	case o == nil || seq < o.first:
+		return nil
+	case seq-o.first >= uint64(len(o.errs)):
+		return errUndecided
 	}
-	return nil
+	return o.errs[seq-o.first]
 }
 
 // arrivals counts the callers that arrive at a gate. It stands in for the lock of a [sync.Cond], so woken riders do

@@ -84,14 +84,14 @@ const (
 )
 
 // gathers reports whether the lead stays free, because n committers wait and more are
-// expected. Requires mu, and that nobody leads.
+// expected. In a relaxed log only the sync waits, and others may lead meanwhile. Requires mu.
 func (l *Line) gathers(n int) bool {
-	g, q := &l.mu.gather, &l.mu.queue
-	if g.off || g.overlaps > 0 || n == 0 || n >= g.expected || len(q.ops) == 0 {
+	g := &l.mu.gather
+	if g.off || g.overlaps > 0 || n == 0 || n >= g.expected || l.mu.syncing {
 		return false
 	}
-	if l.mu.waiters.others > 0 {
-		return false // a caller needs the lead for something else
+	if !l.Relaxed && (len(l.mu.queue.ops) == 0 || l.mu.waiters.others > 0) {
+		return false // the next turn syncs anyway, or a caller needs the lead for something else
 	}
 	if g.since.IsZero() {
 		g.begin()
@@ -127,8 +127,11 @@ func (l *Line) tick() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	g := &l.mu.gather
-	if l.mu.freeLead != nil && !g.since.IsZero() && time.Since(g.since) >= gatherTime+running(l.mu.waiters.durable) {
-		l.passLead()
+	if !g.since.IsZero() && time.Since(g.since) >= gatherTime+running(l.mu.waiters.durable) {
+		g.stop()
+		if l.mu.freeLead != nil {
+			l.passLead()
+		}
 	}
 	g.ticking = g.used || !g.since.IsZero()
 	if g.ticking {

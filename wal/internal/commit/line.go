@@ -124,12 +124,12 @@ type Line struct {
 		// Each committer writes these. They lie together, so that few cache lines move between processors.
 		next    LSN    // of the next record
 		seq     uint64 // position of the newest append
-		riders  riders // of the queue
+		riders  riders // of the next sync
 		waiters waiters
 		queue   queue // appends that no leader has taken
 
 		freeLead   *lead   // the lead, while nobody leads; otherwise nil
-		turnRiders riders  // of the turn
+		turnRiders riders  // of the sync that has begun
 		notice     *waiter // the newest one that Done has made
 		watches    watches
 		gather     gather
@@ -142,9 +142,12 @@ type Line struct {
 		taken   uint64    // leaders have taken all appends up to here
 		written uint64    // all appends up to here were written to the OS
 		synced  uint64    // all appends up to here are durable
-		syncing bool      // a sync runs in the background
-		reset   reset     // the newest one
-		rewound uint64    // position of the newest TruncateBack or Reset
+		syncsTo uint64    // turnRiders have positions up to here, and riders higher ones
+		syncing bool      // a sync of a relaxed log has begun, and no leader has noted its end
+		syncer  leader    // with syncing: for whom a goroutine syncs
+		marks   marks
+		reset   reset  // the newest one
+		rewound uint64 // position of the newest TruncateBack or Reset
 
 		// Why the log takes no appends.
 		stall   stall
@@ -159,6 +162,9 @@ type Line struct {
 	room     sync.Cond // on mu: an append that waits for room, or a truncation, may go on
 	flusher  flusher
 	detached detach.Group // of findEnd and Upkeep.Until
+
+	syncAside func()         // runs a sync for which no caller leads; a go statement with it allocates nothing
+	syncs     sync.WaitGroup // of those goroutines
 }
 
 // New returns the Line of a log that t writes and ch shows to readers. It starts a goroutine, which
@@ -172,7 +178,11 @@ func New(c Config, ch *chain.Chain, t *tail.Tail) *Line {
 	c.Events.Turn(t.TakeCounts(), -1)
 	l.mu.queue.clear()
 	l.mu.spare.clear()
-	l.mu.gather = gather{off: c.NoGather || c.Relaxed, credit: gatherCredit}
+	l.mu.gather = gather{off: c.NoGather, credit: gatherCredit}
+	l.syncAside = func() {
+		defer l.syncs.Done()
+		l.runSync(want{seq: nothing})
+	}
 	l.flusher.start(l)
 	return l
 }

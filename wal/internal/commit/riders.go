@@ -27,10 +27,18 @@ type riders struct {
 // arrivals returns how many callers arrive at the gate.
 func (r *riders) arrivals() int { return r.n + r.copiers }
 
+// forgetCopiers is called when a turn takes the queue, and leaves its riders to a later one. All must have arrived.
+func (r *riders) forgetCopiers() {
+	if r.copiers > 0 {
+		r.gate.arrived.n.Store(int64(r.n))
+		r.copiers = 0
+	}
+}
+
 // join makes a caller that wants w a waiter or a rider. Requires mu.
 func (l *Line) join(w want) step {
 	switch r := &l.mu.riders; {
-	case l.Relaxed, !w.durable, w.seq <= l.mu.taken:
+	case !w.durable, w.seq <= l.mu.syncsTo:
 	case w.passive:
 		if w.done != nil && l.watched(w.done, w.seq) {
 			return step{gate: l.ride()}
@@ -68,7 +76,7 @@ func (l *Line) addCopier() *gate {
 // readyGate prepares the gate of the queue for its first arrival. Requires mu.
 func (l *Line) readyGate() {
 	r := &l.mu.riders
-	r.first = l.mu.taken + 1
+	r.first = max(l.mu.syncsTo, l.mu.synced) + 1
 	if !r.gate.isIdle() {
 		r.gate = newGate()
 	}
@@ -86,20 +94,22 @@ func (l *Line) awaitRiders() {
 // then waits anew, or leaves if its context has ended. Requires mu.
 func (l *Line) dismissRiders() (wakes wakeList) {
 	l.awaitRiders()
-	wakes.turn = l.release(&l.mu.turnRiders, l.outcomes(l.mu.turnRiders, l.mu.taken))
+	wakes.turn = l.release(&l.mu.turnRiders, l.outcomes(l.mu.turnRiders, l.mu.syncsTo))
 	wakes.queue = l.release(&l.mu.riders, l.outcomes(l.mu.riders, l.mu.seq))
 	return wakes
 }
 
-// releaseRiders adds the riders of a turn to wakes. taken is the position of its last append. After a loss or
-// a failure the log has dropped the queue, so its riders are released too. Requires mu.
-func (l *Line) releaseRiders(t *lead, taken uint64, wakes *wakeList) {
-	if t.loss == nil && l.mu.failed == nil && taken <= l.mu.synced {
+// releaseRiders adds to wakes the riders of a sync that has ended by the end of the turn t. After a loss or a failure the
+// log has dropped the queue, so all riders are released. Requires mu.
+func (l *Line) releaseRiders(t *lead, wakes *wakeList) {
+	switch sound := t.loss == nil && l.mu.failed == nil; {
+	case sound && l.mu.syncsTo <= l.mu.synced:
 		wakes.turn = l.release(&l.mu.turnRiders, nil)
-		return
+	case !sound || !l.mu.syncing:
+		wakes.turn = l.release(&l.mu.turnRiders, l.outcomes(l.mu.turnRiders, l.mu.syncsTo))
 	}
-	wakes.turn = l.release(&l.mu.turnRiders, l.outcomes(l.mu.turnRiders, taken))
-	if len(l.mu.queue.ops) == 0 {
+	if t.loss != nil || l.mu.failed != nil || l.mu.seq <= l.mu.synced { // the last: another call has synced for them
+		l.awaitRiders()
 		wakes.queue = l.release(&l.mu.riders, l.outcomes(l.mu.riders, l.mu.seq))
 	}
 }
@@ -123,13 +133,17 @@ func (r riders) wake() {
 	}
 }
 
-// outcomes returns the outcomes for the riders r of a queue that ends at position last. Requires mu.
+// maxOutcomes limits the outcomes that a gate keeps. Riders with later positions ask the Line. Only a relaxed log has so many
+// appends for one sync.
+const maxOutcomes = 2 * QueueOps
+
+// outcomes returns the outcomes for the riders r, which have positions up to last. Requires mu.
 func (l *Line) outcomes(r riders, last uint64) *outcomes {
 	if r.n == 0 {
 		return nil
 	}
 	o := &outcomes{first: r.first}
-	for seq := r.first; seq <= last; seq++ {
+	for seq := r.first; seq <= min(last, r.first+maxOutcomes); seq++ {
 		known, err := l.outcome(want{seq: seq, durable: true})
 		if !known {
 			err = errUndecided

@@ -14,30 +14,57 @@ import (
 // callers whose outcome is now known, and passes the lead on.
 func (l *Line) settle(t *lead, w want) step {
 	l.mu.Lock()
+	for l.owesSync(t) || l.owesMark(t) {
+		l.catchUp(t)
+	}
 	wakes, s := l.conclude(t, w)
 	l.mu.Unlock() // first, since the woken callers soon need the lock to append again
 	wakes.wake()
 	return s
 }
 
+// owesSync reports whether a sync has ended during the turn t. Its goroutine has then found the lead taken, and relies on
+// the leader to note the result. Requires mu.
+func (l *Line) owesSync(t *lead) bool { return l.Relaxed && l.syncer.Finished() && t.Failed() == nil }
+
+// catchUp notes a sync that has ended, and writes the mark that a Sync waits for. Requires mu, and releases it meanwhile.
+func (l *Line) catchUp(t *lead) {
+	marks := l.owesMark(t)
+	if marks {
+		l.mu.marks.written = t.Synced()
+	}
+	l.mu.Unlock()
+	defer l.mu.Lock()
+	if marks {
+		t.MarkLater()
+	}
+	t.NoteSync()
+}
+
 // conclude is the part of settle that requires mu. It returns the callers to wake.
 func (l *Line) conclude(t *lead, w want) (wakeList, step) {
 	now, counts := t.State(), t.TakeCounts()
-	taken := l.mu.taken // a loss moves it
+	waiting := l.mu.waiters.durable
 	l.noteTurn(t, now, counts)
+	began := l.beginSync(t, now.Behind)
 	wakes := l.removeDecided()
-	l.releaseRiders(t, taken, &wakes)
-	l.mu.gather.settle(t.leader, wakes.len+wakes.turn.n+wakes.queue.n, l.mu.waiters.durable, counts.Syncs)
-	l.room.Broadcast()
-	if l.Relaxed && l.mu.failed == nil && (t.durable || now.Behind || l.syncWanted()) {
-		l.mu.syncing = t.StartSync()
+	l.releaseRiders(t, &wakes)
+	if released := waiting - l.mu.waiters.durable; !l.Relaxed {
+		l.mu.gather.settle(t.leader, released, l.mu.waiters.durable, counts.Syncs)
+	} else if len(counts.Syncs) > 0 {
+		l.mu.gather.settle(l.mu.syncer, released, l.mu.waiters.durable, counts.Syncs)
 	}
+	if !now.Syncing {
+		l.mu.syncer = asProxy
+	}
+	l.room.Broadcast()
+	syncs := began && l.assignSync(t, w)
 	l.mu.freeLead = t
-	if !l.gathers(l.mu.waiters.durable) {
-		next := l.nextLeader()
-		if next != nil {
-			wakes.add(next) // at the end: Go runs the goroutine that was woken last first
-		}
+	if next := l.nextLeader(); next != nil {
+		wakes.add(next) // at the end: Go runs the goroutine that was woken last first
+	}
+	if syncs {
+		return wakes, step{syncs: true}
 	}
 	return wakes, l.nextStep(w)
 }
@@ -85,8 +112,12 @@ func (l *Line) removeDecided() (wakes wakeList) {
 	return wakes
 }
 
-// syncWanted reports whether a sync is due, or a waiter needs one. Requires mu.
-func (l *Line) syncWanted() bool { return l.mu.waiters.durable > 0 || l.syncDue() }
+// syncWanted reports whether a sync is due, or a waiter needs one. A turn of a relaxed log leaves it to the committers
+// that still wait for others. Requires mu.
+func (l *Line) syncWanted() bool {
+	n := l.mu.waiters.durable
+	return n > 0 && !(l.Relaxed && l.gathers(n)) || l.syncDue()
+}
 
 // wakeList has the callers that settle wakes.
 type wakeList struct {
@@ -170,17 +201,31 @@ func (l *Line) passLead() {
 }
 
 // nextLeader gives the lead to the oldest waiter that needs it, and returns that waiter. The caller
-// must wake it. If there is none, nextLeader wakes the flusher and returns nil. In both cases
-// committers stop waiting for others. Requires mu, and that nobody leads.
+// must wake it. If there is none, nextLeader wakes the flusher and returns nil. Committers that wait
+// for others do not need it. Requires mu, and that nobody leads.
 func (l *Line) nextLeader() *waiter {
-	l.mu.gather.stop()
+	if !l.gathers(l.mu.waiters.durable) {
+		l.mu.gather.stop()
+	}
+	if w := l.needsLeader(false); w != nil {
+		l.mu.waiters.remove(w)
+		w.lead = l.take()
+		return w
+	}
+	l.wakeFlusher(time.Now())
+	return nil
+}
+
+// needsLeader returns the oldest waiter that needs a turn now, and is passive or not. It may return nil. Requires mu.
+func (l *Line) needsLeader(passive bool) *waiter {
+	waits := l.syncWaits()
+	if waits && l.mu.waiters.others == 0 {
+		return nil
+	}
 	for w := l.mu.waiters.head; w != nil; w = w.next {
-		if !w.passive && !l.isSyncing(w.want) {
-			l.mu.waiters.remove(w)
-			w.lead = l.take()
+		if w.passive == passive && !(w.durable && waits) {
 			return w
 		}
 	}
-	l.wakeFlusher(time.Now())
 	return nil
 }

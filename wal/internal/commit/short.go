@@ -83,14 +83,14 @@ func (l *Line) appendAsEntry(data []byte) (LSN, error) {
 // buffer need not grow, and its caller would start no turn. w is that of enqueue. Requires mu.
 func (l *Line) isShort(size int, w *want) bool {
 	switch q := &l.mu.queue; {
-	case l.Relaxed, q.waited.IsZero(): // no crowd needs the lock
+	case q.waited.IsZero(): // no crowd needs the lock
 		return false
 	case l.refusal() != nil, l.mu.stall.err != nil, len(l.mu.backlog.waiting) > 0, q.isFull(size):
 		return false
 	case !q.hasCapacity(size):
 		return false
 	}
-	return w == nil || l.mu.freeLead == nil || l.gathers(l.mu.waiters.durable+1)
+	return w == nil || !l.mayLead(*w)
 }
 
 // number gives the next position and the next LSN to one record. Requires mu.

@@ -16,21 +16,18 @@ import (
 func (l *Line) Sync() error {
 	l.mu.Lock()
 	before := l.mu.losses.unawaited
-	w := want{seq: l.mu.seq, durable: true}
-	ended := l.ended() != nil
-	l.mu.Unlock()
-	var err error
-	if l.Relaxed && !ended { // otherwise lead syncs, or returns why it cannot
-		err = syncOf(l.wait(context.Background(), w))
-	}
-	if err == nil {
-		err = l.lead(func(t *tail.Tail) error {
+	l.mu.marks.callers++
+	marked, err := l.syncWithOthers()
+	if err == nil && !marked {
+		l.mu.Unlock()
+		err = l.lead(func(t *tail.Tail) error { // or it returns why it cannot
 			t.MarkLater()
 			return nil
 		})
+		l.mu.Lock()
 	}
-	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.mu.marks.callers--
 	lost := l.mu.losses.reportAll(before)
 	switch {
 	case lost == nil:
@@ -40,6 +37,41 @@ func (l *Line) Sync() error {
 	default:
 		return lost
 	}
+}
+
+// marks lets all callers of Sync share one mark, which proves to a later Open that their appends are durable. The leader
+// that notes a sync writes it, before it wakes them. It is under Line.mu.
+type marks struct {
+	callers int    // of Sync, at this moment
+	wanted  uint64 // the highest position that a Sync has waited for
+	written uint64 // the appends up to here were durable when a leader last wrote a mark for that
+}
+
+// owesMark reports whether the turn t has made appends durable that a Sync waits for. Requires mu.
+func (l *Line) owesMark(t *lead) bool {
+	m := &l.mu.marks
+	return m.wanted > m.written && t.Synced() > max(m.written, l.mu.synced)
+}
+
+// syncWithOthers waits for the newest append as a committer, if that is not durable. marked says that a mark has followed
+// its sync. Requires mu, and releases it meanwhile.
+//
+// Unless the log is relaxed, a Sync beside no other is usually background work. Committers must not learn to wait for it.
+// So it does not wait here, and syncs in its own turn.
+func (l *Line) syncWithOthers() (marked bool, err error) {
+	w := want{seq: l.mu.seq, durable: true}
+	if l.ended() != nil || l.isDecided(w.seq) || !l.Relaxed && l.mu.marks.callers == 1 {
+		return false, nil
+	}
+	l.mu.marks.wanted = w.seq
+	s := l.nextStep(w)
+	l.mu.Unlock()
+	err = l.await(context.Background(), w, s)
+	l.mu.Lock()
+	if err == nil {
+		err = l.mu.failed // the write of the mark may have failed
+	}
+	return err == nil && l.mu.marks.written >= w.seq, syncOf(err)
 }
 
 // syncOf returns the error of a Sync that has waited for the newest append, whose outcome is err.
@@ -77,6 +109,7 @@ func (l *Line) Close() error {
 	t.Finish()
 	l.settle(t, want{seq: nothing})
 	l.flusher.end(l)
+	l.syncs.Wait()
 	l.endWatches()
 	l.detached.Wait()
 

@@ -34,16 +34,17 @@ type turn struct {
 type leader uint8
 
 const (
-	asProxy     leader = iota // for others, or for a call that is no append
-	asCommitter               // for an append that it waits for
+	asProxy     leader = iota // for others, for a write alone, or for a call that is no append
+	asCommitter               // for an append that it needs durable
 )
 
 // step is what a caller does next. It writes if it has the lead, waits if there is a waiter or a gate,
-// and otherwise returns err.
+// syncs if it has begun a sync, and otherwise returns err.
 type step struct {
 	lead   *lead
 	waiter *waiter
 	gate   *gate
+	syncs  bool
 	err    error
 }
 
@@ -54,6 +55,8 @@ func (l *Line) await(ctx context.Context, w want, s step) error {
 		case s.lead != nil:
 			s.lead.loss = s.lead.Write()
 			s = l.settle(s.lead, w)
+		case s.syncs:
+			s = l.runSync(w)
 		case s.waiter != nil:
 			t, err := l.park(ctx, s.waiter)
 			if t == nil {
@@ -82,7 +85,7 @@ func (l *Line) nextStep(w want) step {
 	if known, err := l.outcome(w); known {
 		return step{err: err}
 	}
-	free := l.mu.freeLead != nil && !l.isSyncing(w) && !(w.durable && l.gathers(l.mu.waiters.durable+1))
+	free := l.mayLead(w)
 	if free && !w.passive {
 		return step{lead: l.begin(l.take(), w)}
 	}
@@ -93,11 +96,16 @@ func (l *Line) nextStep(w want) step {
 	return s
 }
 
-// isSyncing reports whether w needs no leader, since the append was written and a sync runs in the
-// background. If that sync does not cover the append, settle starts the next one. Requires mu.
-func (l *Line) isSyncing(w want) bool {
-	return w.durable && l.mu.syncing && w.seq <= l.mu.written
+// mayLead reports whether a caller that wants w, and does not wait yet, would begin a turn now. Requires mu.
+func (l *Line) mayLead(w want) bool {
+	if l.mu.freeLead == nil {
+		return false
+	}
+	return !w.durable || !l.mu.syncing && !l.gathers(l.mu.waiters.durable+1)
 }
+
+// syncWaits reports whether committers need no leader now, since a sync runs or they wait for more of them. Requires mu.
+func (l *Line) syncWaits() bool { return l.mu.syncing || l.mu.gather.waits() }
 
 // park returns once w is woken, with the lead or with the outcome. If ctx ends first, park returns
 // its error, except in this case:
@@ -225,18 +233,23 @@ func (l *Line) take() *lead {
 func (l *Line) begin(t *lead, w want) *lead {
 	l.awaitRiders()
 	q := &l.mu.queue
-	t.turn = turn{leader: asCommitter, waited: q.waited, durable: w.durable || l.syncWanted()}
-	if w.seq == nothing {
-		t.leader = asProxy
+	t.turn = turn{leader: asProxy, waited: q.waited, durable: !l.mu.syncing && (w.durable || l.syncWanted())}
+	if w.durable && w.seq != nothing {
+		t.leader = asCommitter
 	}
 	t.Work = tail.Work{Buf: q.buf, Ops: q.ops, Sync: t.durable && !l.Relaxed}
 	l.mu.taken = l.mu.seq
 	l.mu.turn = q.ops
 	l.mu.turnBuf = q.buf
-	l.mu.turnRiders, l.mu.riders = l.mu.riders, l.mu.turnRiders
 	*q, l.mu.spare = l.mu.spare, queue{}
 	q.clear()
-	l.mu.gather.end(t.leader, l.mu.waiters.durable)
+	if t.durable || !l.Relaxed {
+		l.mu.turnRiders, l.mu.riders = l.mu.riders, l.mu.turnRiders
+		l.mu.syncsTo = l.mu.taken
+		l.mu.gather.end(t.leader, l.mu.waiters.durable)
+	} else {
+		l.mu.riders.forgetCopiers()
+	}
 	l.room.Broadcast()
 	return t
 }

@@ -15,9 +15,20 @@ import (
 // error, and the append goes on. If the error is ErrUnknownOutcome, the append may be in the log.
 // After any other error of the log it is not, and will not appear.
 func (l *Line) Wait(ctx context.Context, seq uint64) error {
+	return l.report(ctx, wantDurable(ctx, seq))
+}
+
+// WaitWritten is Wait, but in a relaxed log it returns once the append was written to the OS.
+func (l *Line) WaitWritten(ctx context.Context, seq uint64) error {
 	w := wantDurable(ctx, seq)
+	w.durable = !l.Relaxed
+	return l.report(ctx, w)
+}
+
+// report waits for the outcome of an AppendAsync, and notes that its caller knows of a loss.
+func (l *Line) report(ctx context.Context, w want) error {
 	l.mu.Lock()
-	if seq > l.mu.taken {
+	if w.seq > l.mu.taken {
 		l.noteWaited()
 	}
 	s := l.nextStep(w)
@@ -28,7 +39,7 @@ func (l *Line) Wait(ctx context.Context, seq uint64) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.losses.reported(seq)
+	l.mu.losses.reported(w.seq)
 	return err
 }
 

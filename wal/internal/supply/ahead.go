@@ -14,6 +14,9 @@ import (
 // commit of the file system's journal. With larger syncs, the zeros take as much time as they save.
 const zerosBelow = 128 << 10
 
+// rareFrom is how many bytes a log writes without a sync for a caller, before its syncs count as rare.
+const rareFrom = 4 * zerosBelow
+
 // urgentFrom is a size in bytes. If the average sync writes as much, the zeros take a large share of the disk's time.
 const urgentFrom = 16 << 10
 
@@ -23,16 +26,38 @@ type fillFunc = func(written, size int64) bool
 
 // Synced notes that a sync has made n bytes durable. Only the leader may call it.
 func (s *Supply) Synced(n int64) {
+	if s.always {
+		s.noteSync(n)
+	}
+}
+
+// Awaited notes that a sync begins for which callers wait. Unless the log syncs each group, only those syncs are worth
+// zeros and reused files. Only the leader may call it.
+func (s *Supply) Awaited() {
+	s.noteSync(s.unawaited)
+	s.unawaited = 0
+	s.syncsOften.Store(s.always || s.perSync < zerosBelow)
+}
+
+func (s *Supply) noteSync(n int64) {
 	if s.perSync == 0 {
 		s.perSync = n
 	}
 	s.perSync += (n - s.perSync) / 8
 }
 
+// noteUnawaited notes a group of size bytes. If no caller waits for a long run of them, syncs have become rare.
+func (s *Supply) noteUnawaited(size int64) {
+	s.unawaited += size
+	if !s.always && s.unawaited > rareFrom && s.syncsOften.Load() {
+		s.syncsOften.Store(false)
+	}
+}
+
 // zerosPay reports whether to fill the next segment with zeros. Before the first sync it decides by
 // unsynced, the number of bytes that this sync will write. Only the leader may call it.
 func (s *Supply) zerosPay(unsynced int64) bool {
-	return s.always && !s.space.NoZeros && cmp.Or(s.perSync, unsynced) < zerosBelow
+	return s.syncsOften.Load() && !s.space.NoZeros && cmp.Or(s.perSync, unsynced) < zerosBelow
 }
 
 // zerosAreUrgent reports whether the zeros need all the time in which the active segment fills. A log that has
@@ -51,7 +76,7 @@ func (s *Supply) MakeAhead(w *segment.Writer) {
 	urgent := size >= min(slowFrom, s.most) && s.zerosAreUrgent()
 	switch full := size >= s.most; {
 	case s.early && (s.perSync > 0 || !s.always):
-	case urgent, full && !s.always:
+	case urgent, full && !s.syncsOften.Load():
 	case off < size/4, off < size/2 && (full || size == s.space.GrowTo):
 		return
 	}

@@ -81,11 +81,11 @@ func (s *Supply) countUnread(unread <-chan struct{}) {
 
 // setAside keeps the file of a dropped segment for reuse, and reports whether path is gone. It keeps a
 // file only if that has about the size of the next segment, if fewer than MaxSpares are kept, and
-// if each append waits for a sync. Otherwise a reused file would save no time.
+// if callers often wait for a sync. Otherwise a reused file would save no time.
 func (s *Supply) setAside(path string) bool {
 	s.measure()
 	s.mu.Lock()
-	wanted := s.always && len(s.mu.spares) < MaxSpares && s.mu.size > 0 && !s.mu.scarce && !s.mu.closed
+	wanted := s.syncsOften.Load() && len(s.mu.spares) < MaxSpares && s.mu.size > 0 && !s.mu.scarce && !s.mu.closed
 	size := s.sizeFor(0)
 	s.mu.Unlock()
 	if !wanted {

@@ -88,6 +88,7 @@ func (s *Supply) Wrote(size int64, added, records uint64) {
 		l.bytes += size
 	}
 	l.most.Store(max(l.bytes, l.before))
+	s.noteUnawaited(size)
 	s.unreviewed += size
 	if s.unreviewed >= reviewEvery {
 		s.Review()

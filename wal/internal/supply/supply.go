@@ -81,9 +81,11 @@ type Supply struct {
 	idle  sync.Cond     // on mu: a job has begun, all jobs are done, a segment was made, or a removed file has no reader
 	hurry chan struct{} // holds one value: the leader waits for the segment that makeAhead makes
 
-	perSync int64        // owned by the leader: average bytes that one sync makes durable; 0: there was no sync
-	filled  atomic.Int64 // bytes in the active segment; stored by the leader
-	litter  string       // owned by the goroutine with preparing: path of a file that a failed create may have left; "": none
+	perSync    int64        // owned by the leader: average bytes that one sync makes durable; 0: there was no sync
+	unawaited  int64        // owned by the leader: bytes written since the last call of Awaited
+	syncsOften atomic.Bool  // callers wait for a sync after few bytes, or always; stored by the leader
+	filled     atomic.Int64 // bytes in the active segment; stored by the leader
+	litter     string       // owned by the goroutine with preparing: path of a file that a failed create may have left; "": none
 
 	free       atomic.Int64 // bytes that the log may take of the disk, at the last look; negative: too few are free
 	keep       atomic.Int64 // bytes that it had to leave free then
@@ -125,6 +127,7 @@ func New(c Config) *Supply {
 	if s.spawn == nil {
 		s.spawn = func(f func()) { go f() }
 	}
+	s.syncsOften.Store(c.Always)
 	s.idle.L = &s.mu
 	s.mu.nextID = c.NextID
 	s.mu.least = s.first

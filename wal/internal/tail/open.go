@@ -187,7 +187,6 @@ func (t *Tail) closingFront() frontfile.Front {
 // of the files.
 func (t *Tail) Close() error {
 	t.wait()
-	t.syncer.end()
 	t.supply.Close()
 	var errs []error
 	for _, list := range []chain.List{*t.chain.List(), t.next.Segments, t.dropped} {

@@ -2,69 +2,45 @@ package tail
 
 import "time"
 
-// This file has the goroutine that syncs a relaxed log.
+// This file lets a relaxed log sync while the next leader writes.
 
-// Syncer syncs a relaxed log on a goroutine of its own, one job at a time, while the leader writes.
-// If the log is not relaxed, there is no such goroutine, and the leader runs the jobs. The exported
-// methods may be called by any goroutine.
+// Syncer has the one job that may run. In a relaxed log, a leader begins the job with [Tail.BeginSync], and gives the lead
+// back. Then one goroutine calls Run, and a later leader notes the result. In any other log the leader does all of that.
 type Syncer struct {
-	begin chan struct{} // holds one: there is a job
-	done  chan struct{} // holds one: the job is done
-	ended chan struct{} // closed when the goroutine has ended
-	woken chan struct{} // see Woken
+	tail *Tail
+	done chan struct{} // holds one: the job is done
 
-	running bool // owned by the leader: a job was started, and no leader has noted its result
-	job     job  // owned by the goroutine between begin and done, otherwise by the leader
+	running bool // owned by the leader: a job has begun, and no leader has noted its result
+	job     job  // owned by the caller of Run until it is done, otherwise by the leader
 }
 
-func newSyncer(t *Tail) *Syncer {
-	s := &Syncer{woken: make(chan struct{}, 1)}
-	if t.Relaxed {
-		s.begin = make(chan struct{}, 1)
-		s.done = make(chan struct{}, 1)
-		s.ended = make(chan struct{})
-		go s.run(t)
-	}
-	return s
+func newSyncer(t *Tail) *Syncer { return &Syncer{tail: t, done: make(chan struct{}, 1)} }
+
+// Run runs the job that [Tail.BeginSync] has begun. Its caller must not wait for the lead before that, since the leader may
+// be waiting for the job.
+func (s *Syncer) Run() {
+	s.job.run(s.tail)
+	s.done <- struct{}{}
 }
 
-// run runs the jobs. It never waits for the lead, since the leader may be waiting for a job.
-func (s *Syncer) run(t *Tail) {
-	defer close(s.ended)
-	for range s.begin {
-		s.job.run(t)
-		s.done <- struct{}{}
-		select {
-		case s.woken <- struct{}{}:
-		default:
-		}
-	}
-}
-
-// end ends the goroutine. No job may be running.
-func (s *Syncer) end() {
-	if s.begin != nil {
-		close(s.begin)
-		<-s.ended
-	}
-}
-
-// Finished reports whether a job is done and no leader has noted its result. The next
-// [Tail.Write] does.
+// Finished reports whether a job is done and no leader has noted its result. Any goroutine may call it.
 func (s *Syncer) Finished() bool { return len(s.done) > 0 }
 
-// Woken gets a value after each job. The receiver makes sure that a leader notes the result.
-func (s *Syncer) Woken() <-chan struct{} { return s.woken }
-
-// StartSync starts a sync of all written groups, and of all requests, in the background. It does
-// nothing if a sync runs or if there is nothing to do. It reports whether a sync runs now.
-func (t *Tail) StartSync() bool {
-	s := t.syncer
-	if !s.running && t.prepare(time.Now()) {
-		s.running = true
-		s.begin <- struct{}{}
+// BeginSync begins a job for all written groups, and for all requests. It does nothing if a job runs or if there is nothing
+// to do. If it returns true, the caller must have [Syncer.Run] called. BeginSync makes no call of the file system.
+func (t *Tail) BeginSync() bool {
+	if t.syncer.running || !t.prepare(time.Now()) {
+		return false
 	}
-	return s.running
+	t.syncer.running = true
+	return true
+}
+
+// NoteSync notes the result of the job, if that is done. After an error the Tail has failed.
+func (t *Tail) NoteSync() {
+	if t.failed == nil && t.syncer.Finished() {
+		t.failed = t.join()
+	}
 }
 
 // wait waits for the running sync, if there is one.

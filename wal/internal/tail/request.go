@@ -15,7 +15,7 @@ func NewRequest() *Request { return &Request{done: make(chan error, 1)} }
 // Await waits until the request is done or refused, and returns its error. It may be called once.
 func (q *Request) Await() error { return <-q.done }
 
-// Ask begins q. In a relaxed log the next sync serves it: see [Tail.StartSync]. Otherwise Ask
+// Ask begins q. In a relaxed log the next sync serves it: see [Tail.BeginSync]. Otherwise Ask
 // syncs, and q is done when Ask returns.
 func (t *Tail) Ask(q *Request) {
 	t.supply.Review()

@@ -125,6 +125,9 @@ func New(c Config, ch *chain.Chain, s *supply.Supply, plan *recovery.Plan, front
 // Failed returns the error after which the Tail writes nothing more, or nil.
 func (t *Tail) Failed() error { return t.failed }
 
+// Synced returns the position up to which the ops are durable.
+func (t *Tail) Synced() uint64 { return t.synced.seq }
+
 // Supply returns the Supply that makes the segments. Any goroutine may call Supply.
 func (t *Tail) Supply() *supply.Supply { return t.supply }
 

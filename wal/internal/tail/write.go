@@ -48,9 +48,7 @@ const (
 // nil: see [Tail.State].
 func (t *Tail) Write() *Loss {
 	work := &t.Work
-	if t.failed == nil && t.syncer.Finished() {
-		t.failed = t.join()
-	}
+	t.NoteSync()
 	if t.failed != nil {
 		return nil
 	}
