@@ -233,8 +233,8 @@ func (f *pooledFile) Renamed(name string) {
 	}
 }
 
-// A staler is a file whose descriptor may not outlast a rename. On a Windows drive under WSL 2, fstat and
-// ftruncate look for the name by which the file was opened.
+// A staler is a file whose descriptor may not outlast a rename. On a Windows drive under WSL 2, fstat
+// looks for the name by which the file was opened.
 type staler interface{ isStale() bool }
 
 // renew replaces the descriptor of a file without users. If the open fails, the next call tries it again.
