@@ -89,41 +89,37 @@ func (f *file) Clear(off int64) error {
 
 func (f *file) Truncate(size int64) error { return named("truncate", f.name, f.file.Truncate(size)) }
 
-// Sync asks afterwards whether the file still has a name. Without a count of the names, it looks for a file with its own.
 func (f *file) Sync() error {
 	if err := f.file.Sync(); err != nil {
 		return named("sync", f.name, err)
 	}
-	info, err := f.stat()
-	if err != nil {
-		return err
-	}
-	links, isCounted := linksOf(info)
-	if !isCounted {
-		_, err = f.on.Stat(f.name)
-	}
-	if links == 0 || errors.Is(err, fs.ErrNotExist) {
+	if f.isRemoved() {
 		return vfs.PathError("sync", f.name, vfs.ErrRemoved)
 	}
-	return named("stat", f.name, err)
+	return nil
+}
+
+// isRemoved reports whether the file is known to have no name. Without a count of its names, it looks for a file with its own.
+func (f *file) isRemoved() bool {
+	if info, err := f.file.Stat(); err == nil {
+		if links, isCounted := linksOf(info); isCounted {
+			return links == 0
+		}
+	}
+	_, err := f.on.Stat(f.name)
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 func (f *file) Stat() (vfs.Info, error) {
-	info, err := f.stat()
+	info, err := f.file.Stat()
+	if errors.Is(err, fs.ErrNotExist) { // the Windows drives of WSL cannot describe an open file after its rename
+		info, err = f.on.Stat(f.name)
+	}
 	if err != nil {
-		return vfs.Info{}, err
+		return vfs.Info{}, named("stat", f.name, err)
 	}
 	links, _ := linksOf(info)
 	return vfs.Info{Size: info.Size(), Links: links}, nil
-}
-
-// stat also works on the Windows drives of WSL, which cannot describe an open file after its rename.
-func (f *file) stat() (fs.FileInfo, error) {
-	info, err := f.file.Stat()
-	if errors.Is(err, fs.ErrNotExist) {
-		info, err = f.on.Stat(f.name)
-	}
-	return info, named("stat", f.name, err)
 }
 
 func (f *file) Close() error { return named("close", f.name, f.file.Close()) }
