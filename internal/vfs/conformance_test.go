@@ -32,6 +32,7 @@ func TestConformance(t *testing.T) {
 		{"OS", t.TempDir(), vfs.OS()},
 		{"Mem", "/t", mem(func(m vfs.FS) vfs.FS { return m })},
 		{"MemRoot", ".", memfs.NewMem()},
+		{"Paged", ".", memfs.NewPaged()},
 		{"Clone", "/t", mem(func(m vfs.FS) vfs.FS { return m.(*memfs.Mem).Clone() })},
 		{"Crash", ".", memfs.NewCrash(512)},
 		{"CrashFrom", "/t", crashed()},

@@ -12,8 +12,8 @@ import (
 )
 
 // Mem is a file system in memory. Nothing in it survives the process, so Sync and SyncDir make
-// nothing durable. A file is one slice of bytes. Reads allocate nothing, nor do writes below the
-// capacity. The directories "/" and "." exist from the start.
+// nothing durable. A file is one slice of bytes, except in a Mem from [NewPaged]. Reads allocate
+// nothing, nor do writes below the capacity of that slice. The directories "/" and "." exist from the start.
 //
 // It behaves like Unix: open files and locked directories can be renamed, removed and replaced.
 type Mem struct {
@@ -378,6 +378,7 @@ func (m *Mem) reap(ino *inode) {
 		ino.keepSpare(0)
 		ino.disk.releaseLater(ino.free(0))
 		ino.data = nil // not cleared, since a clone may share it
+		ino.pages = pages{}
 	}
 }
 

@@ -37,10 +37,10 @@ func (ino *inode) clone(d *disk) *inode {
 	ino.mu.Lock()
 	defer ino.mu.Unlock()
 	ino.shared = true
-	d.used += int64(len(ino.data))
+	d.used += ino.length()
 	c := &inode{disk: d, id: ino.id}
-	c.blocks.held = int64(len(ino.data))
-	c.data, c.shared, c.sum, c.summed = ino.data, true, ino.sum, ino.summed
+	c.blocks.held = ino.length()
+	c.data, c.shared, c.sum, c.summed = ino.flat(), true, ino.sum, ino.summed
 	return c
 }
 
@@ -67,7 +67,7 @@ func (ino *inode) hash() uint64 {
 	ino.mu.Lock()
 	defer ino.mu.Unlock()
 	if !ino.summed {
-		ino.sum, ino.summed = hash(0, ino.data), true
+		ino.sum, ino.summed = hash(0, ino.flat()), true
 	}
 	return ino.sum
 }

@@ -28,6 +28,7 @@ type inode struct {
 
 	mu     sync.RWMutex
 	data   []byte // len is the size of the file; zeros from there to the capacity
+	pages  pages  // takes the place of data if the disk is paged
 	blocks blocks
 	shared bool   // clones use data too: copy it before the first write
 	sum    uint64 // hash of data, if summed
@@ -41,7 +42,7 @@ func newInode(d *disk) *inode { return &inode{disk: d, id: inodes.Add(1)} }
 func (ino *inode) size() int64 {
 	ino.mu.RLock()
 	defer ino.mu.RUnlock()
-	return int64(len(ino.data))
+	return ino.length()
 }
 
 // memFile is an open file of a Mem.
@@ -64,13 +65,14 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	if off < 0 {
 		return 0, vfs.PathError("read", f.name, errNegative)
 	}
-	if off >= int64(len(f.ino.data)) {
+	if off >= f.ino.length() {
 		if len(p) == 0 {
 			return 0, nil
 		}
 		return 0, io.EOF
 	}
-	n := copy(p, f.ino.data[off:])
+	n := int(min(int64(len(p)), f.ino.length()-off))
+	f.ino.read(p[:n], off)
 	if n < len(p) {
 		return n, io.EOF
 	}
@@ -94,7 +96,8 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	if end <= off {
 		return 0, vfs.PathError("write", f.name, syscall.ENOSPC)
 	}
-	n := copy(f.ino.data[off:end], p)
+	n := int(end - off)
+	f.ino.write(p[:n], off)
 	if n < len(p) {
 		return n, vfs.PathError("write", f.name, syscall.ENOSPC)
 	}
@@ -158,9 +161,9 @@ func (f *memFile) Clear(off int64) error {
 	if err := f.writable("clear", off); err != nil {
 		return err
 	}
-	if off < int64(len(f.ino.data)) {
+	if off < f.ino.length() {
 		f.ino.disk.release(f.ino.free(off))
-		clear(f.ino.data[off:])
+		f.ino.clearFrom(off)
 	}
 	return nil
 }
@@ -175,8 +178,8 @@ func (f *memFile) Truncate(size int64) error {
 	if size > maxFileSize {
 		return vfs.PathError("truncate", f.name, syscall.EFBIG)
 	}
-	if size < int64(len(f.ino.data)) {
-		f.ino.cut(int(size))
+	if size < f.ino.length() {
+		f.ino.cut(size)
 	} else if f.ino.extend(size-1, size) < size {
 		return vfs.PathError("truncate", f.name, syscall.ENOSPC)
 	}
@@ -207,7 +210,7 @@ func (f *memFile) Stat() (vfs.Info, error) {
 	if f.closed {
 		return vfs.Info{}, vfs.PathError("stat", f.name, fs.ErrClosed)
 	}
-	return vfs.Info{Size: int64(len(f.ino.data)), Links: f.ino.links, ID: vfs.FileID{1: f.ino.id}}, nil
+	return vfs.Info{Size: f.ino.length(), Links: f.ino.links, ID: vfs.FileID{1: f.ino.id}}, nil
 }
 
 // Acquire implements [vfs.File].

@@ -13,6 +13,7 @@ import (
 // disk is the space that the files of one Mem share.
 type disk struct {
 	copies copies
+	paged  bool // see NewPaged
 
 	mu    sync.Mutex
 	limit int64
@@ -180,23 +181,16 @@ func (ino *inode) extend(off, end int64) int64 {
 
 // grow makes the data at least size bytes long. The new bytes are a hole.
 func (ino *inode) grow(size int64) {
-	if size > int64(cap(ino.data)) {
-		grown := max(size, int64(cap(ino.data))*3/2, 1024)
-		data := make([]byte, size, min(grown, maxFileSize))
-		copy(data, ino.data)
-		ino.data = data
+	if size > ino.length() {
+		ino.resize(size)
 	}
-	ino.data = ino.data[:max(size, int64(len(ino.data)))]
 }
 
 // cut shrinks the data to size, and clears the bytes after it.
-func (ino *inode) cut(size int) {
-	ino.disk.release(ino.free(int64(size)))
-	clear(ino.data[size:])
-	ino.data = ino.data[:size]
-	if size == 0 {
-		ino.data = nil
-	}
+func (ino *inode) cut(size int64) {
+	ino.disk.release(ino.free(size))
+	ino.clearFrom(size)
+	ino.resize(size)
 }
 
 // free makes all bytes from off on a hole. It returns how much space becomes free, which does not
