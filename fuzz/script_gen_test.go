@@ -203,6 +203,7 @@ type generator struct {
 func (g *generator) add(s Script) {
 	n := len(g.list)
 	s.Lazy = n%2 == 1
+	s.Minimal = n%5 == 4
 	if s.Unit == 0 {
 		s.Unit = []int{512, 512, 4096}[n%3]
 	}

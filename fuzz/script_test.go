@@ -13,6 +13,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/tidemark/tidemark/internal/testkit/minimal"
 	"github.com/tidemark/tidemark/internal/testkit/oracle"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -41,6 +42,7 @@ type Script struct {
 	Seed    uint64
 	Copies  bool // the disk copies on write
 	Few     bool // the process has as few descriptors as a log needs
+	Minimal bool // the log runs on a minimal files.FS
 
 	Break vfs.Handler // is around each call, to break it; may be nil
 
@@ -56,8 +58,8 @@ func (s Script) String() string {
 	if len(s.Drawn) > 0 {
 		name += fmt.Sprint(s.Drawn)
 	}
-	return fmt.Sprintf("%q policy %d segment %d unit %d lazy %v seed %d copies %v few %v",
-		name, s.Options.Sync, s.Options.SegmentSize, s.Unit, s.Lazy, s.Seed, s.Copies, s.Few)
+	return fmt.Sprintf("%q policy %d segment %d unit %d lazy %v seed %d copies %v few %v minimal %v",
+		name, s.Options.Sync, s.Options.SegmentSize, s.Unit, s.Lazy, s.Seed, s.Copies, s.Few, s.Minimal)
 }
 
 // logOptions returns the options with which the script's log opens.
@@ -205,6 +207,9 @@ func (r *Run) Kill() {
 func (r *Run) Open() error {
 	o := r.Script.logOptions()
 	fsys := vfs.Wrap(r.Disk, r.handler(r.process, r.Script.Break))
+	if r.Script.Minimal && !r.Script.Few { // its Stat of a directory takes a descriptor
+		fsys = minimal.Log(fsys)
+	}
 	if r.Script.Few {
 		r.Disk.SetOpen(fewDescriptors)
 		fsys = vfs.NewPool(fsys, fewDescriptors)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/tidemark/tidemark/internal/testkit/minimal"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
@@ -32,6 +33,8 @@ var fewDescriptors = disk{"few descriptors", func(r *run) {
 	r.opts.FS = vfs.Wrap(vfs.NewPool(r.fs, 100), r.abovePool)
 }}
 
+const minimalFS = "minimal files.FS"
+
 // otherDisks have fewer runs each.
 var otherDisks = []disk{
 	fewDescriptors,
@@ -43,6 +46,7 @@ var otherDisks = []disk{
 		r.crash.Share()
 		r.crash.FreeLater(3)
 	}},
+	{minimalFS, func(r *run) { r.opts.FS = minimal.Log(r.fs) }},
 }
 
 // faultyDisk makes calls fail as its fault says, and writes down all calls.

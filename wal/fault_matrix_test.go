@@ -137,7 +137,7 @@ func TestEveryFailingCallIsSurvived(t *testing.T) {
 		return // not every call has its turn
 	}
 	for _, d := range otherDisks {
-		require.GreaterOrEqual(t, c.byDisk[d.name].runs, c.all.runs/20, d.name)
+		require.GreaterOrEqual(t, c.byDisk[d.name].runs, c.all.runs/25, d.name)
 	}
 	cells := 0
 	for _, e := range errnos {
@@ -196,7 +196,7 @@ func (wl workload) failEveryCall(t *testing.T, c *tally, disks []disk) {
 			}
 		}
 	}
-	share := runs / scale.Pick(t, 4, 12, 12, 12) // of each other disk
+	share := runs / scale.Pick(t, 4, 16, 16, 16) // of each other disk
 	for _, d := range disks {
 		var ways [][]injected
 		for at, call := range quiet(d).counts {

@@ -3,7 +3,9 @@ package wal_test
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -81,7 +83,7 @@ func (r *run) do(o oracle.Op) oracle.Result {
 
 // caused reports whether err wraps what was made to fail.
 func (r *run) caused(err error) bool {
-	return r.fault.caused(err) || r.full && isNoSpace(err) || r.opts.FS != r.fs && errors.Is(err, syscall.EMFILE) // few are left
+	return r.fault.caused(err) || r.full && isNoSpace(err) || r.mostOpen > 0 && errors.Is(err, syscall.EMFILE) // few are left
 }
 
 // excuse notes an error of the log, and accepts it if the fault explains it.
@@ -115,7 +117,7 @@ func (r *run) untrue(o oracle.Op, err error) string {
 		{!wal.IsAny(err, wal.ErrUnknownOutcome, wal.ErrFailed, wal.ErrNoSpace, wal.ErrNotReady), "it is not documented"},
 		{unknown && wal.IsAny(err, wal.ErrNoSpace, wal.ErrNotReady), "that is certain"},
 		{unknown && failed && !r.hasEnded(), "Err does not say that the log has failed"},
-		{unknown && !failed && !r.failed(wal.On(vfs.Clear, vfs.Open)), "what was written could be cleared"},
+		{unknown && !failed && !r.couldNotClear(), "what was written could be cleared"},
 		{wal.IsAny(err, wal.ErrNoSpace) && !failed && !isFull(err), "neither disk nor quota is full"},
 		{wal.IsAny(err, wal.ErrNotReady) && !failed && !r.isNotReady(o, err), "no file was to be made, or there was no space for it"},
 	} {
@@ -141,8 +143,20 @@ func (r *run) isNotReady(o oracle.Op, err error) bool {
 	case isFull(err):
 		return false
 	default: // a new segment could not be made, or one that is ready not be enlarged for its first group
-		return isNoSpace(err) || r.failed(wal.IsTemp) || r.failed(wal.On(vfs.Allocate))
+		return isNoSpace(err) || r.failed(wal.IsTemp) || r.failed(wal.On(vfs.Allocate)) ||
+			r.disk == minimalFS && r.failed(wal.On(vfs.List, vfs.Stat, vfs.Truncate)) // it finds the directory, and enlarges a file, by these
 	}
+}
+
+// couldNotClear reports whether a call failed that removes the bytes of a failed write.
+func (r *run) couldNotClear() bool {
+	if r.disk != minimalFS {
+		return r.failed(wal.On(vfs.Clear, vfs.Open))
+	}
+	succeeded := func(c called) bool {
+		return c.err == nil || c.err == io.EOF || !wal.On(vfs.ReadAt, vfs.WriteAt)(c.Call)
+	}
+	return len(slices.DeleteFunc(r.made(), succeeded)) > 1 // it reads them and writes zeros
 }
 
 // isRead reports whether err is a file system's, of a call that reads.

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/testkit/minimal"
 	"github.com/tidemark/tidemark/internal/testkit/oracle"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -213,6 +214,9 @@ func (r *run) open(p *process) error {
 }
 
 func (r *run) options(fsys wal.FS) *wal.Options {
+	if r.seed%5 == 2 {
+		fsys = minimal.Log(fsys)
+	}
 	exists := r.log != nil
 	o := &wal.Options{FS: fsys, SegmentSize: r.segment, MaxRecordSize: maxRecord, FirstLSN: r.first, Sync: r.policy,
 		SyncEvery: syncEvery, MustExist: exists, CoveredLSN: r.covered, KeepReady: r.seed%4 == 3}

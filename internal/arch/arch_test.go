@@ -30,7 +30,7 @@ var diagram = []row{
 	{"fuzz/world", "wal"},
 	{"fuzz", ""},
 	{"internal/testkit/combined", core}, // for tests
-	{"internal/testkit/oracle", "wal recovery segment internal/testkit/view internal/vfs internal/vfs/memfs internal/frontfile"},
+	{"internal/testkit/oracle", "wal recovery segment internal/testkit/minimal internal/testkit/view internal/vfs internal/vfs/memfs internal/frontfile"},
 	{"fuzz/kill", "fuzz/internal/judge wal recovery segment internal/vfs"},
 	{"fuzz/internal/judge", "wal"},
 	{"fuzz/mutants", ""}, // runs tests of this module, but uses none of its code

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/testkit/oracle"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/files"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -127,6 +128,9 @@ func (h *history) must(err error) {
 func (h *history) place(disk *waltest.Disk, dir string, codec *wal.Codec) Place {
 	disk.Fail(waltest.Fault{Sticky: true, Match: func(c waltest.Call) bool { return c.Op == waltest.Link }})
 	o := wal.Options{FS: disk.FS(), Codec: codec, SegmentSize: segmentSize, KeepFree: keepFree, KeepReady: h.seed%5 == 4}
+	if h.seed%7 == 3 {
+		o.FS = wal.NewFS(struct{ files.FS }{disk}) // a user's file system: no links, no ids and no times
+	}
 	return Place{Disk: disk, Dir: dir, Options: o, seed: h.seed, versions: &h.versions}
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/tidemark/tidemark/internal/frontfile"
+	"github.com/tidemark/tidemark/internal/testkit/minimal"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -96,8 +97,8 @@ func recoverImage(img *memfs.Mem, opts wal.Options, pick uint64) (v View, rows [
 	for _, row := range report.Rows {
 		reached[row] = true
 	}
-	switch pick >> 8 % 8 {
-	case 0:
+	switch pick >> 8 % 16 {
+	case 0, 8:
 		full := img.Clone()
 		full.SetLimit(full.Used())
 		err = sameOn(full, opts, v, "on a full disk")
@@ -109,9 +110,11 @@ func recoverImage(img *memfs.Mem, opts wal.Options, pick uint64) (v View, rows [
 		o.Recovery = wal.PointInTime
 		o.ReuseLSNs = true
 		err = sameOn(img.Clone(), o, v, "with Recovery: PointInTime, ReuseLSNs: true")
-	case 2:
+	case 9:
+		err = sameOnMinimal(img.Clone(), opts, v)
+	case 2, 10:
 		err = sameReadOnly(img, opts, v)
-	case 3:
+	case 3, 11:
 		err = sameTwice(img.Clone())
 	}
 	if err != nil {
@@ -287,6 +290,11 @@ func sameTwice(m *memfs.Mem) error {
 // the disk after that.
 func openOn(m *memfs.Mem, opts wal.Options, fn func(*wal.Log) error) (v View, r wal.Report, left *memfs.Mem, err error) {
 	opts.FS = m
+	return openWith(m, opts, fn)
+}
+
+// openWith is openOn for options whose file system keeps its files in m.
+func openWith(m *memfs.Mem, opts wal.Options, fn func(*wal.Log) error) (v View, r wal.Report, left *memfs.Mem, err error) {
 	l, err := wal.Open(Dir, &opts)
 	if err != nil {
 		return v, r, nil, err
@@ -304,7 +312,18 @@ func openOn(m *memfs.Mem, opts wal.Options, fn func(*wal.Log) error) (v View, r 
 // sameOn opens the log on m and returns an error if it is not v. how describes the opening in that
 // error.
 func sameOn(m *memfs.Mem, opts wal.Options, v View, how string) error {
-	got, _, _, err := openOn(m, opts, nil)
+	opts.FS = m
+	return sameWith(m, opts, v, how)
+}
+
+// sameOnMinimal is sameOn through a minimal files.FS.
+func sameOnMinimal(m *memfs.Mem, opts wal.Options, v View) error {
+	opts.FS = minimal.Log(m)
+	return sameWith(m, opts, v, "on a minimal files.FS")
+}
+
+func sameWith(m *memfs.Mem, opts wal.Options, v View, how string) error {
+	got, _, _, err := openWith(m, opts, nil)
 	if err != nil {
 		return fmt.Errorf("open %s: %w", how, err)
 	}
