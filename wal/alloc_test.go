@@ -86,6 +86,11 @@ func TestNothingIsAllocated(t *testing.T) {
 				t.Error(err)
 			}
 		})
+		requireNoAllocs(t, func() {
+			if err := appendAndWaitWritten(ctx, l.Log, data); err != nil {
+				t.Error(err)
+			}
+		})
 		next := l.LastLSN() + 1
 		requireNoAllocs(t, func() {
 			p, err := l.AppendAt(next, data)

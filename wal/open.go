@@ -194,14 +194,14 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	l.chain.Show(l.chain.NewSegments(plan.Chain), plan, meta)
 	l.chain.Durable.Store(plan.Next - 1) // Settle has synced everything
 	lasting := holdsfile.NewLasting(lock, dir, l.chain, plan.Report.Strays, o.AwaitArchive)
-	relaxed := o.Sync != SyncAlways
+	relaxed, lazy := o.Sync != SyncAlways, o.Sync == SyncNone
 	next := supply.New(supply.Config{Dir: lock, Path: dir, Log: front.Log, NextID: plan.NextID, First: o.firstSegment, Most: o.SegmentSize,
-		Always: !relaxed, Early: o.KeepReady, Space: o.space(), Logger: l.logger, Go: o.background})
+		Always: !relaxed, Lazy: lazy, Early: o.KeepReady, Space: o.space(), Logger: l.logger, Go: o.background})
 	if plan.Ready != nil {
 		next.Adopt(*plan.Ready)
 	}
 	l.lock = lock
-	l.tail = tail.New(tail.Config{Dir: lock, Path: dir, Relaxed: relaxed, SlowSync: o.SlowSync, Logger: l.logger,
+	l.tail = tail.New(tail.Config{Dir: lock, Path: dir, Relaxed: relaxed, Lazy: lazy, SlowSync: o.SlowSync, Logger: l.logger,
 		Early: o.KeepReady, Codec: l.codec,
 		Events: tail.Events{Rotated: l.hooks.rotated, Truncated: l.hooks.truncated}},
 		l.chain, next, plan, front, file)

@@ -120,6 +120,7 @@ func TestAppendLooksForSpaceWhileSyncsAreSlow(t *testing.T) {
 		l.fill(1)
 		mem.SetLimit(0)
 		l.fillSegments(3)
+		require.NoError(t, l.Sync())
 		synctest.Wait()
 		g.shut(t, onSegments(vfs.Sync), nil)
 		l.fill(1)

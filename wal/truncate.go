@@ -16,6 +16,9 @@ import (
 // some of them, FirstLSN() is then first, also after the log is opened again. To drop all records, pass
 // LastLSN()+1. If first is below FirstLSN(), TruncateFront does nothing.
 //
+// Before it drops a record, TruncateFront makes the records that stay durable, under any policy. So they may be
+// copies of the dropped ones, or a snapshot. If they are neither, [Log.TruncateSaved] saves that sync.
+//
 // TruncateFront also drops the segments before record first that have only old metas, even if first
 // is FirstLSN(). So a program that changes the meta without appending should call it now and then.
 // If there is nothing to drop, it writes nothing but what [Log.Sync] would.
@@ -47,6 +50,20 @@ func (l *Log) TruncateFront(first LSN) error {
 		return err
 	}
 	return inner.Of(l).TruncateFront(first)
+}
+
+// TruncateSaved is [Log.TruncateFront] for a caller that has made the changes of all records below first durable
+// outside the log, as an LSM tree has after a flush. Under SyncNone it leaves the other records unsynced. If the caller
+// drops those soon too, they never reach the disk. Under the other policies it is TruncateFront.
+//
+// To save the sync, it may keep some of the records below first, at most those in the segment of record first. FirstLSN says how
+// far it got. A power loss may then end the log before first, so pass first-1 as Options.CoveredLSN to the next Open.
+// While the log has an archive, TruncateSaved syncs as TruncateFront does. The errors are those of TruncateFront.
+func (l *Log) TruncateSaved(first LSN) error {
+	if err := l.refusal(); err != nil {
+		return err
+	}
+	return inner.Of(l).TruncateSaved(first)
 }
 
 // Reclaim gives back the space that no record needs, and drops no record. It writes nothing if there is no such space,

@@ -14,12 +14,20 @@ import (
 //
 // Unlike TruncateBack, it is no append, and has no position. It takes the lead, so that the appends before it are written,
 // and asks the tail for a new FRONT.
-func (l *Line) TruncateFront(first LSN) error {
+func (l *Line) TruncateFront(first LSN) error { return l.truncateFront(first, func(*tail.Request) {}) }
+
+// TruncateSaved is TruncateFront, but need not make the earlier appends durable. To save that sync, it may drop fewer records.
+func (l *Line) TruncateSaved(first LSN) error { return l.truncateFront(first, (*tail.Request).Saved) }
+
+func (l *Line) truncateFront(first LSN, amend func(*tail.Request)) error {
 	f, err := l.announceFront(first)
 	if err != nil {
 		return err
 	}
 	defer l.endFront(f)
+	if l.endsSegment(f) {
+		l.supply.MakeNow() // without the lead, so that appends go on
+	}
 	return l.leadAndSyncAfter(f.seq, func(t *tail.Tail, q *tail.Request) error {
 		switch now := t.State(); {
 		case now.Reset > f.seq: // a later Reset has dropped these records already
@@ -30,8 +38,17 @@ func (l *Line) TruncateFront(first LSN) error {
 		l.mu.Lock()
 		l.mu.retention.begin(f)
 		l.mu.Unlock()
+		amend(q)
+		t.EndDropped(f.first)
 		return t.TruncateFront(q, f.first)
 	})
+}
+
+// endsSegment reports whether f will probably want the next segment: see [tail.Tail.EndDropped].
+func (l *Line) endsSegment(f *frontTruncation) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.worthEnding && f.first == l.mu.next
 }
 
 // announceFront is the first step of TruncateFront. The caller must call endFront.

@@ -156,8 +156,9 @@ type Line struct {
 		unknown uint64 // with failed: the outcome of appends from synced to here is unknown
 		closed  bool
 
-		retention retention
-		due       due // what the flusher must do
+		retention   retention
+		worthEnding bool // see tail.Tail.IsWorthEnding
+		due         due  // what the flusher must do
 	}
 	room     sync.Cond // on mu: an append that waits for room, or a truncation, may go on
 	flusher  flusher

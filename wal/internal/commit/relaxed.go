@@ -15,13 +15,20 @@ package commit
 // goroutine syncs in its place. All else is as in any other log: committers gather, and ride.
 
 // beginSync begins a sync at the end of the turn t, if one is needed and none runs. It reports whether it has. Requires mu.
-func (l *Line) beginSync(t *lead, behind bool) bool {
-	if !l.Relaxed || l.mu.failed != nil || !t.durable && !behind && !l.syncDue() || !t.BeginSync() {
+func (l *Line) beginSync(t *lead) (began bool) {
+	switch {
+	case !l.Relaxed, l.mu.failed != nil:
+	case t.durable, l.syncDue():
+		began = t.BeginSync()
+	default:
+		began = t.BeginUpkeep()
+	}
+	if !began {
 		return false
 	}
 	l.mu.syncing = true
 	l.mu.gather.end(asProxy, l.mu.waiters.durable)
-	if t.leader == asCommitter || l.mu.waiters.durable > 0 {
+	if t.durable && (t.leader == asCommitter || l.mu.waiters.durable > 0) {
 		l.supply.Awaited()
 	}
 	return true

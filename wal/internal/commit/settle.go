@@ -46,7 +46,7 @@ func (l *Line) conclude(t *lead, w want) (wakeList, step) {
 	now, counts := t.State(), t.TakeCounts()
 	waiting := l.mu.waiters.durable
 	l.noteTurn(t, now, counts)
-	began := l.beginSync(t, now.Behind)
+	began := l.beginSync(t)
 	wakes := l.removeDecided()
 	l.releaseRiders(t, &wakes)
 	if released := waiting - l.mu.waiters.durable; !l.Relaxed {
@@ -75,6 +75,7 @@ func (l *Line) noteTurn(t *lead, now tail.State, counts tail.Counts) {
 	l.mu.written = now.Written
 	l.mu.synced = now.Synced
 	l.mu.syncing = now.Syncing
+	l.mu.worthEnding = now.WorthEnding
 	l.mu.turnBuf = nil
 	l.mu.due.note(t, now)
 	if now.Failed != nil && l.mu.failed == nil {

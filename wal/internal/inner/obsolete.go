@@ -100,6 +100,15 @@ func (l *Log) TruncateFront(first segment.LSN) error {
 	return err
 }
 
+// TruncateSaved is wal.Log.TruncateSaved.
+func (l *Log) TruncateSaved(first segment.LSN) error {
+	err := l.line.TruncateSaved(first)
+	if err == nil {
+		l.holds.Truncated(first)
+	}
+	return err
+}
+
 // Reclaim is wal.Log.Reclaim, but does not wait until the files are deleted. An append that needs their space does.
 // The owner needs no record before first. If a hold keeps such records in the newest segment, Reclaim still ends that.
 func (l *Log) Reclaim(first segment.LSN) error {

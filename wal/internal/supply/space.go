@@ -38,7 +38,7 @@ const (
 func (s *Supply) Limit(need int64) int64 {
 	free := s.free.Load()
 	small := cmp.Or(s.space.First, max(s.first, min(smallSize, free/smallShare)))
-	limit := min(max(small, growth*(s.live.most.Load()+need)), max(FirstSize, free/freeShare))
+	limit := min(max(small, s.live.segment.Load()+growth*need), max(FirstSize, free/freeShare))
 	if s.KeepsFree() {
 		limit = min(limit, max(leastSize, free/2))
 	}
@@ -75,25 +75,6 @@ func (s *Supply) aboveHeadroom() int64 {
 
 // errHeadroom says that a segment is not made ahead. The append that needs it makes it.
 var errHeadroom = &NotReadyError{fmt.Errorf("only the headroom is left: %w", syscall.ENOSPC)}
-
-// Wrote notes a group of size bytes with added records, after which the log has that many records.
-// Only the leader may call it.
-func (s *Supply) Wrote(size int64, added, records uint64) {
-	l := &s.live
-	if kept := records - added; kept < l.records { // the dropped records count as of average size
-		l.before, l.bytes = l.bytes, int64(float64(l.bytes)*float64(kept)/float64(l.records))
-	}
-	l.records = records
-	if added > 0 {
-		l.bytes += size
-	}
-	l.most.Store(max(l.bytes, l.before))
-	s.noteUnawaited(size)
-	s.unreviewed += size
-	if s.unreviewed >= reviewEvery {
-		s.Review()
-	}
-}
 
 // Review deletes the unused files if they have more than twice the size that Limit allows now. The
 // margin keeps a log from deleting a file and making it again. Only the leader may call Review.

@@ -28,6 +28,7 @@ type Config struct {
 	First  int64         // size of the first segment, in bytes; 0: 128 KiB
 	Most   int64         // largest size of a segment, in bytes; one group may need more
 	Always bool          // the log syncs each group at once
+	Lazy   bool          // the log has no time limit for a sync
 	Early  bool          // begin to make the next segment with the first write to the active one
 	Space  Space
 	Logger *slog.Logger
@@ -50,6 +51,7 @@ type Supply struct {
 	small  int64 // bytes of the segment after StartSmall
 	most   int64
 	always bool
+	lazy   bool
 	early  bool
 	space  Space
 	logger *slog.Logger
@@ -93,12 +95,7 @@ type Supply struct {
 
 	need atomic.Pointer[func(free int64) int64] // see RaiseKeepFree; nil: none
 
-	// An estimate of the live data, of the records since Open. Owned by the leader.
-	live struct {
-		records       uint64
-		bytes, before int64        // now, and before the last truncation
-		most          atomic.Int64 // the larger one: a log that is emptied at each snapshot fills again
-	}
+	live live
 }
 
 // The first segment after each Open is small: the first append waits for it, so it gets no zeros,
@@ -121,7 +118,7 @@ const OpeningRoom = 3 * segment.GroupHeaderSize
 // New returns a Supply. It makes no segment until it is asked.
 func New(c Config) *Supply {
 	s := &Supply{dir: c.Dir, path: c.Path, log: c.Log, first: cmp.Or(c.Space.First, c.First, FirstSize), most: c.Most, always: c.Always, logger: c.Logger,
-		early: c.Early, space: c.Space, hurry: make(chan struct{}, 1)}
+		lazy: c.Lazy, early: c.Early, space: c.Space, hurry: make(chan struct{}, 1)}
 	s.small = min(s.first, FirstSize)
 	s.spawn = c.Go
 	if s.spawn == nil {

@@ -26,6 +26,9 @@ func (t *Tail) sealBound() int {
 // of the next segment says where the segment ends.
 func (t *Tail) seal(list []retired) {
 	for _, r := range list {
+		if needsSync(r.writer, r.end) { // the job has dropped it instead
+			continue
+		}
 		t.supply.Seal(func() {
 			if r.segment.IsGone() { // a truncation has dropped it
 				return

@@ -36,6 +36,23 @@ func (t *Tail) BeginSync() bool {
 	return true
 }
 
+// isBehind reports whether ended segments or requests wait for a job.
+func (t *Tail) isBehind() bool { return len(t.requests) > 0 || t.endedAreDue() || t.openingIsDue() }
+
+// BeginUpkeep is BeginSync for a log in which no caller waits for an op. The job syncs only what the ended segments and the
+// requests need.
+func (t *Tail) BeginUpkeep() bool {
+	if t.syncer.running || !t.isBehind() {
+		return false
+	}
+	if !t.maySpare() {
+		return t.BeginSync()
+	}
+	t.prepareSparing()
+	t.syncer.running = true
+	return true
+}
+
 // NoteSync notes the result of the job, if that is done. After an error the Tail has failed.
 func (t *Tail) NoteSync() {
 	if t.failed == nil && t.syncer.Finished() {

@@ -6,11 +6,15 @@ import "slices"
 type Request struct {
 	first  LSN    // the new FirstLSN; 0: it stays as it is
 	oldest uint64 // with first: id of the oldest segment that the log still needs
+	saved  bool   // the caller needs no sync of the groups, and first may stay lower
 	done   chan error
 }
 
 // NewRequest returns a request. It begins with [Tail.Ask].
 func NewRequest() *Request { return &Request{done: make(chan error, 1)} }
+
+// Saved says that the caller needs no group durable. So q may drop fewer records, to save a sync.
+func (q *Request) Saved() { q.saved = true }
 
 // Await waits until the request is done or refused, and returns its error. It may be called once.
 func (q *Request) Await() error { return <-q.done }

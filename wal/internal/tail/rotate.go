@@ -144,6 +144,7 @@ func (t *Tail) truncated(o *Op, pin segment.Pin, at int) {
 	}
 	t.next.Rewound = append(t.next.Rewound, chain.Rewind{Next: o.First, All: o.Truncate == TruncateAll})
 	t.written.last = o.First - 1
+	t.rewound = o.Seq
 	if o.Truncate == TruncateAll {
 		t.reset, t.resetTo = o.Seq, o.First
 	}

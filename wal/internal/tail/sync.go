@@ -21,8 +21,8 @@ import (
 //	                           syncs 2.seg             rotates to 3.seg, writes 9
 //	                           is done                 notes that 7 is durable
 //
-// One job runs at a time. It syncs the segments in their order. So a synced segment proves that all
-// earlier ones are synced too. Each opening group says how far the segment before it was durable
+// One job runs at a time. No watermark claims a segment before all earlier ones are synced, or dropped. So
+// a watermark proves those too. Each opening group says how far the segment before it was durable
 // (see package recovery).
 
 // MaxAhead is how many ended segments of a relaxed log may wait for their sync or their seal. Each
@@ -36,6 +36,10 @@ type job struct {
 	drops int        // the first drops of Tail.dropped can be removed after the job
 	at    progress   // durable after the job
 	began time.Time
+
+	dead    []fileSync // before files: the truncation drops them, so they need a sync only if it fails
+	spares  bool       // the job makes no op durable, and has no files: see lazy.go
+	opening fileSync   // with spares: the segment whose opening the job syncs; zero: none
 
 	requests  int             // the first requests of Tail.requests are done after the job
 	front     frontfile.Front // FRONT as it is in the file
@@ -67,6 +71,9 @@ func (t *Tail) prepare(front time.Time) bool {
 	}
 	j.add(t.active, t.loose)
 	t.planFront(j, front)
+	if j.truncates {
+		j.setDeadAside()
+	}
 	return len(j.files) > 0 || j.writes || j.requests > 0
 }
 
@@ -82,22 +89,48 @@ func (j *job) add(w *segment.Writer, end int64) {
 	}
 }
 
+// setDeadAside moves the files that the truncation drops to j.dead.
+func (j *job) setDeadAside() {
+	for len(j.files) > 0 && j.files[0].writer.Header().ID < j.to.Oldest {
+		j.dead = append(j.dead, j.files[0])
+		j.files = slices.Delete(j.files, 0, 1)
+	}
+}
+
 // run syncs the segments, and then writes FRONT if j.writes. Nothing else may write FRONT
 // meanwhile.
 func (j *job) run(t *Tail) {
-	for i := range j.files {
-		f, start := &j.files[i], time.Now()
-		j.err = f.writer.SyncFile()
-		if j.err != nil {
-			return
-		}
-		f.took = time.Since(start)
+	if j.opening.writer != nil {
+		j.err = j.opening.run()
+	}
+	j.syncFrom(0)
+	if j.err != nil {
+		return
 	}
 	if j.writes {
 		j.frontErr = t.updateFront(&j.front, j.to)
 	} else if j.announces {
 		j.frontErr = t.changeFront(&j.front, j.to, (*frontfile.Front).Announce)
 	}
+	if j.frontErr != nil { // the dead segments may stay in the log
+		synced := len(j.files)
+		j.files = append(j.files, j.dead...)
+		j.syncFrom(synced)
+	}
+}
+
+// syncFrom syncs the files from that index on, until one fails.
+func (j *job) syncFrom(at int) {
+	for ; at < len(j.files) && j.err == nil; at++ {
+		j.err = j.files[at].run()
+	}
+}
+
+func (f *fileSync) run() error {
+	start := time.Now()
+	err := f.writer.SyncFile()
+	f.took = time.Since(start)
+	return err
 }
 
 // note notes what the last job has made durable. This is the commit point of every append that the
@@ -108,24 +141,34 @@ func (t *Tail) note() error {
 		return j.err
 	}
 	for _, f := range j.files {
+		t.supply.Synced(f.off - f.writer.Synced())
+		f.writer.NoteSynced(f.off)
 		t.tookSync(f)
 	}
-	t.dirty = j.began // the oldest append that is not durable was written later
-	t.madeDurable(j.at, j.ended, j.drops)
+	if j.opening.writer != nil {
+		t.noteOpened(j.opening.writer)
+		t.tookSync(j.opening)
+	}
+	if !j.spares {
+		t.dirty = j.began // the oldest append that is not durable was written later
+		t.madeDurable(j.at, j.ended, j.drops)
+	}
 	if j.truncates { // it frees space, so it must not need any
 		j.frontErr = t.updateFull(&j.front, j.to, j.frontErr)
 	}
 	if j.frontErr != nil && supply.IsFatal(j.frontErr) {
 		return j.frontErr
 	}
+	if j.spares && j.truncates && j.frontErr == nil {
+		t.retired = slices.DeleteFunc(t.retired, func(r retired) bool { return r.segment.ID < j.to.Oldest })
+		t.chain.Durable.Store(max(t.chain.Durable.Load(), j.to.First-1)) // no crash changes what became of those records
+	}
 	t.noteFront(j)
 	return nil
 }
 
-// tookSync notes the sync of one segment.
+// tookSync counts the sync of one segment.
 func (t *Tail) tookSync(f fileSync) {
-	t.supply.Synced(f.off - f.writer.Synced())
-	f.writer.NoteSynced(f.off)
 	t.counts.Syncs = append(t.counts.Syncs, f.took)
 	if f.took > t.SlowSync {
 		t.Logger.WarnContext(warnings.Harmless, "wal: slow sync", "took", f.took, "path", f.writer.Path())

@@ -21,6 +21,7 @@ type Config struct {
 	Dir      vfs.LockedDir
 	Path     string        // of Dir
 	Relaxed  bool          // appends return before they are synced; a goroutine syncs them
+	Lazy     bool          // with Relaxed: no sync is ever due for its age; see lazy.go
 	Early    bool          // Finish leaves a segment ready; if none was left, Resume begins one
 	SlowSync time.Duration // the Tail logs syncs that take longer
 	Codec    *codec.Codec  // may be nil
@@ -56,6 +57,7 @@ type Tail struct {
 	past      segment.Past    // of the newest segment
 	compat    uint64          // for the next opening: see segment.CompatGivenUp
 	retired   []retired       // oldest first; each can be sealed when it and the next segment are synced
+	opened    []uint64        // ids of the newest segments whose opening was synced by itself
 	unmarked  int64           // where the newest group ends that is no mark; 0: a mark claims it
 	loose     int64           // the active segment needs no sync from here on, where a mark is; 0: it does
 
@@ -63,6 +65,7 @@ type Tail struct {
 	handed  uint64    // ops up to this position were passed to a write, which may have failed
 	written progress  // ops up to here are in the files
 	synced  progress  // ops up to here are durable
+	rewound uint64    // position of the last written truncation at the back, or reset
 	reset   uint64    // position of the last written reset
 	resetTo LSN       // of the next record after it
 	dirty   time.Time // with synced.seq < written.seq: when the oldest unsynced op was written
@@ -145,7 +148,7 @@ type State struct {
 	Unmarked                bool      // no mark claims the newest group
 	FrontDue                bool      // FRONT must still name the newest segment
 	Syncing                 bool      // a background sync runs
-	Behind                  bool      // ended segments or requests wait for a sync
+	WorthEnding             bool      // as [Tail.IsWorthEnding]
 	Ended                   bool      // there is no active segment: the next append begins one
 	Path                    string    // of the newest segment; "": there is none
 	Failed                  error     // as [Tail.Failed]
@@ -154,7 +157,7 @@ type State struct {
 // State returns the progress so far.
 func (t *Tail) State() State {
 	s := State{Handed: t.handed, Written: t.written.seq, Synced: t.synced.seq, Reset: t.reset, ResetTo: t.resetTo, Last: t.written.last, Durable: t.synced.last, Dirty: t.dirty,
-		Unmarked: t.active != nil && t.unmarked != 0, FrontDue: !t.frontDue.IsZero(), Syncing: t.syncer.running, Behind: len(t.retired)+len(t.requests) > 0, Ended: t.active == nil, Failed: t.failed}
+		Unmarked: t.active != nil && t.unmarked != 0, FrontDue: !t.frontDue.IsZero(), Syncing: t.syncer.running, WorthEnding: t.IsWorthEnding(), Ended: t.active == nil, Failed: t.failed}
 	if n := len(t.next.Segments); n > 0 {
 		s.Path = t.next.Segments[n-1].Path
 	}
