@@ -13,7 +13,7 @@ import (
 
 // Append appends a record and returns its LSN. Under SyncAlways it returns once the record is
 // durable. Under the other policies it returns once the operating system has the record.
-// Concurrent appends share one write and one sync. The caller must not change data before
+// Concurrent appends share one write, and one sync if they wait for it. The caller must not change data before
 // Append returns. The log does not keep it.
 //
 // The errors:
@@ -67,11 +67,12 @@ func firstOf(p commit.Place, err error) (LSN, error) {
 }
 
 // AppendAsync gives the record its place after all earlier appends, and returns before it is
-// written. [Pending.Wait] waits until it is durable. AppendAsync itself waits only while the
-// log's buffer of 4 MiB is full, and [Log.AppendContext] can end that wait. It copies data.
+// written. [Pending.Wait] waits until it is durable, and [Pending.WaitWritten] until it is written.
+// AppendAsync itself waits only while the log's buffer is full, with 4 MiB or with 16,384 appends.
+// [Log.AppendContext] can end that wait. It copies data.
 //
 // If nobody waits, the log writes the record within about 1 ms. The next sync covers it, and starts
-// within Options.SyncEvery. Under SyncNone the log starts one only when a segment is full.
+// within Options.SyncEvery. Under SyncNone the log starts one only when several segments are full.
 //
 // The errors are those of [Log.Append], except for ErrUnknownOutcome, which Wait returns. If the log
 // loses the record, for example on a full disk, it refuses appends until a Wait or a Sync has returned that error.
@@ -177,7 +178,7 @@ func (l *Log) pending(p commit.Place, err error) (Pending, error) {
 }
 
 // Wait returns nil once the append is durable, under any policy. It also returns nil if a later
-// truncation has dropped the records since.
+// truncation has dropped the records since. Concurrent callers share one write and one sync.
 //
 // If ctx ends first, Wait returns its error, and the append goes on. The other errors are those
 // of [Log.Append]. The log remembers the last 64 times that it lost appends. For one that it lost earlier,

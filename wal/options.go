@@ -36,7 +36,8 @@ const (
 
 	// SyncNone: an append returns once the operating system has it. A process crash loses no
 	// append. A power loss loses the appends that no sync has covered. The log syncs when a Sync or
-	// a Wait asks for it, and when a segment is full.
+	// a Wait asks for it, and when several segments are full. At most 17 segments are not synced.
+	// Records that are dropped before a sync need not reach the disk: see [Log.TruncateSaved].
 	SyncNone
 )
 
@@ -107,7 +108,8 @@ type Options struct {
 	// has at most twice the size of the live data, and at most 1/16 of the free space. Live data
 	// is the records that were appended since Open and are not truncated. If the log had more just
 	// before its last truncation, that counts. So an engine that drops all records at each
-	// snapshot keeps its segment size, and reuses its files.
+	// snapshot keeps its segment size, and reuses its files. Under SyncNone, a log that is truncated
+	// and seldom synced has segments of a quarter of the live data.
 	//
 	// If the log fills segments with zeros, and its syncs cover 16 KiB or more, the zeros take much of the
 	// disk's time. Until the first truncation, segments of 2 MiB or more then grow only by an eighth.
@@ -244,8 +246,8 @@ type Options struct {
 	// NoZeros keeps the log from filling new segments with zeros in the background. Zeros make
 	// small syncs faster, but the disk writes twice as much. They take no extra space.
 	//
-	// By default the log writes them under SyncAlways, on ext4 and XFS, while a sync makes less
-	// than 128 KiB durable on average. A file system without fallocate, such as NTFS or UFS, gets
+	// By default the log writes them on ext4 and XFS, while callers wait for a sync after less
+	// than 128 KiB on average. A file system without fallocate, such as NTFS or UFS, gets
 	// zeros even with NoZeros, since they reserve the space there.
 	NoZeros bool
 

@@ -24,9 +24,9 @@
 //	queue      the appends that no leader has taken
 //	lead       the right to write the log. There is one. The goroutine that has it is the leader
 //	turn       one use of the lead: it begins, writes and syncs, and settles
-//	committer  a caller that waits for its append
+//	committer  a caller that waits until its append is durable
 //	waiter     a parked caller that can be woken with the lead, or leave
-//	rider      a parked committer that is woken only with all others of its queue, and never with the lead
+//	rider      a parked committer that is woken only with all others of its sync, and never with the lead
 //	crowd      many committers that wait for the same sync
 //	dismiss    wake all riders before their outcome is known
 //	watch      dismisses the riders when a context ends, so that a caller with that context can ride
@@ -34,7 +34,7 @@
 //	loss       appends that were queued and could not be written. The log goes on
 //	failure    a write or a sync that has failed. The log has ended
 //	stall      the time after a loss, in which an append must find space before it is queued
-//	relaxed    SyncInterval or SyncNone: Append returns after the write, and syncs run in the background
+//	relaxed    SyncInterval or SyncNone: Append returns after the write, and the lead is free during a sync
 //
 // # Files
 //
@@ -46,6 +46,7 @@
 //	turn.go     who leads and who waits; gather.go says when the lead stays free; flusher.go leads for absent callers
 //	waiters.go  the waiters; riders.go and gate.go have the riders, and watch.go their contexts
 //	settle.go   ends a turn: notes what is durable, lost or failed, wakes the callers, and passes the lead on
+//	relaxed.go  syncs after the turn, in a relaxed log
 //	status.go   the outcome of an append; losses.go remembers the lost ones
 //	wait.go     waits for an earlier AppendAsync; begun.go does so for a caller that waits at once
 //
@@ -53,7 +54,7 @@
 //
 //	sync.go     Sync, Flush and Close
 //	back.go     TruncateBack and Reset
-//	front.go    TruncateFront and Hold; retention.go has their rules
+//	front.go    TruncateFront, TruncateSaved and Hold; retention.go has their rules
 //	upkeep.go   Rotate, Reclaim and the others that change only files
 //	find.go     reads a record that is not visible yet
 package commit

@@ -21,6 +21,8 @@ import (
 // goroutines in the run queue have run, for up to 10 ms each. A goroutine that is woken by
 // another one runs much sooner.
 //
+// In a relaxed log only the sync waits. A caller that needs only a write leads at once, and writes for the committers too.
+//
 // All of it is under Line.mu.
 type gather struct {
 	off  bool // no committer waits for others

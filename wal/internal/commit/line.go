@@ -40,7 +40,7 @@ func (e *ConflictError) Unwrap() error { return ErrConflict }
 
 // Config says how a Line commits.
 type Config struct {
-	Relaxed   bool          // appends return after the write, and syncs run in the background
+	Relaxed   bool          // appends return after the write, and the lead is free during a sync
 	SyncAfter time.Duration // a write is synced at most this much later; 0: only on demand
 	Logger    *slog.Logger
 	Path      string // of the log's directory
@@ -88,11 +88,11 @@ type Events struct {
 //     caller waits for a position, and never for an LSN.
 //   - synced <= written <= taken <= seq. These move past lost appends too, so a loss counts first.
 //   - The files have the appends in the order of their positions. Since a loss takes all later appends, LSNs have no gap.
-//   - There is one lead. Only the goroutine that has it writes groups. In a relaxed log it passes the syncs, and the
-//     writes of FRONT, to the tail's Syncer.
+//   - There is one lead. Only the goroutine that has it writes groups. In a relaxed log the syncs, and the
+//     writes of FRONT, run without the lead, one job at a time: see relaxed.go.
 //   - No goroutine calls the file system while it holds mu. So a slow disk keeps no append from being queued.
 //   - Each turn ends in settle, also after an error. settle wakes each caller whose outcome is known. If work is left, it
-//     gives the lead to a waiter or wakes the flusher, unless the timer of a gather runs. This guarantees that no caller
+//     gives the lead to a waiter or wakes the flusher, unless a sync or the timer of a gather runs. This guarantees that no caller
 //     waits for ever.
 //   - A failure stays. The log writes nothing after it, and never repeats a failed sync.
 //
@@ -109,7 +109,7 @@ type Events struct {
 // A caller whose context can end never leads, since no context can end a sync. It rides if the Line watches that context, as
 // it does for the contexts that a crowd uses again and again. When such a context ends, the Line dismisses all riders. Those
 // with that context leave, and the others wait anew. See watch.go. Any other caller with a context is a waiter, and so is
-// each caller of a relaxed log.
+// each caller that needs only a write.
 type Line struct {
 	// Set by New, then read-only.
 	Config
@@ -168,8 +168,7 @@ type Line struct {
 	syncs     sync.WaitGroup // of those goroutines
 }
 
-// New returns the Line of a log that t writes and ch shows to readers. It starts a goroutine, which
-// Close ends.
+// New returns the Line of a log that t writes and ch shows to readers. Close ends its goroutines and timers.
 func New(c Config, ch *chain.Chain, t *tail.Tail) *Line {
 	l := &Line{Config: c, chain: ch, supply: t.Supply(), syncer: t.Syncer(), edge: t.Edge()}
 	l.room.L = &l.mu

@@ -15,6 +15,8 @@ package commit
 // short, that it writes whole drafts, and that no rider misses the opening. A copier is a caller that takes room and does
 // not ride. It arrives too, but does not park.
 //
+// In a relaxed log, a turn may take the queue without a sync. Its riders then stay, and those of the next queue join them.
+//
 // All of it is under Line.mu.
 type riders struct {
 	n         int    // they also count in waiters.durable

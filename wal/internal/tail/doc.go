@@ -18,5 +18,6 @@
 //	sync 0000000000000002.seg
 //
 // Then the log seals the first segment and makes the next one, in the background. Under the other
-// policies the log is relaxed: a goroutine syncs while the leader writes (see relaxed.go).
+// policies the log is relaxed: it syncs while the next leader writes (see relaxed.go). Under SyncNone it is
+// also lazy: it syncs no segment that a truncation may soon drop (see lazy.go).
 package tail

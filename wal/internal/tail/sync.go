@@ -12,7 +12,7 @@ import (
 )
 
 // This file syncs written groups. Each sync is a job. Unless the log is relaxed, the leader runs
-// the job, since appends wait for it. In a relaxed log a goroutine runs it, and other leaders write
+// the job, since appends wait for it. In a relaxed log it runs without the lead, and other leaders write
 // meanwhile:
 //
 //	leader A                   the job                 leader B

@@ -20,7 +20,7 @@ type LSN = segment.LSN
 type Config struct {
 	Dir      vfs.LockedDir
 	Path     string        // of Dir
-	Relaxed  bool          // appends return before they are synced; a goroutine syncs them
+	Relaxed  bool          // appends return before they are synced; syncs run without the lead
 	Lazy     bool          // with Relaxed: no sync is ever due for its age; see lazy.go
 	Early    bool          // Finish leaves a segment ready; if none was left, Resume begins one
 	SlowSync time.Duration // the Tail logs syncs that take longer
