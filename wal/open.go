@@ -71,6 +71,11 @@ func Open(dir string, opts *Options) (*Log, error) {
 	if o.ReadOnly {
 		return openReadOnly(dir, o)
 	}
+	if owner.Granted(&o.grants) == 0 { // the KeepFree of a layer may be its default, and it runs without that
+		if err := vfs.CheckKeepFree(o.FS, dir, o.KeepFree); err != nil {
+			return nil, fmt.Errorf("wal: %w", err)
+		}
+	}
 	if err := findDir(dir, o); err != nil {
 		return nil, err
 	}

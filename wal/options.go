@@ -70,7 +70,7 @@ func NewFS(on files.FS) FS { return ownfs.New(on) }
 
 // NewMemFS returns a new, empty file system in memory. A log on it works like any other, and is
 // gone when the process ends.
-func NewMemFS() FS { return memfs.NewMem() }
+func NewMemFS() FS { return memfs.NewPaged() }
 
 // The defaults and the limits of [Options].
 const (
