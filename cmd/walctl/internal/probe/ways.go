@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -28,6 +29,7 @@ type way struct {
 	flags int                    // of the open file
 	ready func(f *os.File) error // makes a file ready for fileSize bytes of writes
 	once  bool                   // ready is needed only for the first ones
+	size  int64                  // bytes after which the writes begin again at 0; 0: fileSize
 	sync  func(f *os.File) error // after each write; nil: none
 }
 
@@ -68,15 +70,16 @@ func Measure(ctx context.Context, dir string, d time.Duration, next func(way str
 
 // TrySync makes a few syncs in a temporary directory in dir, and returns what they take.
 func TrySync(ctx context.Context, dir string) (c Cost, err error) {
+	const tries, most = 32, 500 * time.Millisecond
+	const size = tries * blockSize // a coarse clock takes more calls, but they need no more space
 	err = inTemp(dir, func(temp string) error {
 		for _, w := range []struct {
 			way  way
 			cost *time.Duration
 		}{
-			{way{ready: empty, sync: (*os.File).Sync}, &c.Synced},
-			{way{ready: empty}, &c.Unsynced},
+			{way{ready: empty, once: true, size: size, sync: (*os.File).Sync}, &c.Synced},
+			{way{ready: empty, once: true, size: size}, &c.Unsynced},
 		} {
-			const tries, most = 32, 500 * time.Millisecond
 			times, err := w.way.measure(ctx, filepath.Join(temp, "file"), most, tries)
 			if err != nil {
 				return err
@@ -113,7 +116,7 @@ func (w *way) measure(ctx context.Context, name string, d time.Duration, reading
 	block, off := alignedBlock(), int64(0)
 	end := time.Now().Add(d)
 	for ctx.Err() == nil && watch.readings < readings && len(watch.times) < maxCalls {
-		if off == fileSize {
+		if off == cmp.Or(w.size, fileSize) {
 			if off = 0; !w.once {
 				if err := w.ready(file); err != nil {
 					return nil, err
