@@ -179,9 +179,10 @@ func (l *Line) syncDue() bool {
 	return l.SyncAfter != 0 && !l.mu.syncing && l.mu.written != l.mu.synced && time.Since(l.mu.due.dirty) >= l.SyncAfter
 }
 
-// restAt returns when to free the buffers. rests is false if they are free, or in use. Requires mu.
+// restAt returns when to free the buffers and the watches. rests is false if they are free, or in use. Requires mu.
 func (l *Line) restAt() (at time.Time, rests bool) {
-	return l.mu.due.appended.Add(RestAfter), !l.mu.due.appended.IsZero() && len(l.mu.queue.ops) == 0 && !l.mu.closed
+	inUse := len(l.mu.queue.ops) > 0 || l.mu.riders.n+l.mu.turnRiders.n > 0
+	return l.mu.due.appended.Add(RestAfter), !l.mu.due.appended.IsZero() && !inUse && !l.mu.closed
 }
 
 // flushDue leads, if something is due and nobody else leads.

@@ -131,6 +131,9 @@ func (l *Line) tick() {
 	g := &l.mu.gather
 	if !g.since.IsZero() && time.Since(g.since) >= gatherTime+running(l.mu.waiters.durable) {
 		g.stop()
+		if l.Relaxed && l.mu.waiters.durable == 0 { // all have left, so no sync will end the wait
+			g.end(asProxy, 0)
+		}
 		if l.mu.freeLead != nil {
 			l.passLead()
 		}

@@ -110,10 +110,17 @@ func (l *Line) releaseRiders(t *lead, wakes *wakeList) {
 	case !sound || !l.mu.syncing:
 		wakes.turn = l.release(&l.mu.turnRiders, l.outcomes(l.mu.turnRiders, l.mu.syncsTo))
 	}
-	if t.loss != nil || l.mu.failed != nil || l.mu.seq <= l.mu.synced { // the last: another call has synced for them
+	if t.loss != nil || l.mu.failed != nil || l.ridersOvertaken() {
 		l.awaitRiders()
 		wakes.queue = l.release(&l.mu.riders, l.outcomes(l.mu.riders, l.mu.seq))
 	}
+}
+
+// ridersOvertaken reports whether a sync for another call may have covered committers of the next one. Those must not wait
+// for that one too. It may never come, and a watch dismisses nobody for a durable append. Requires mu.
+func (l *Line) ridersOvertaken() bool {
+	r := &l.mu.riders
+	return l.mu.seq <= l.mu.synced || r.n > 0 && r.first <= l.mu.synced
 }
 
 // release empties r, and returns what it had. The riders must have arrived. trouble is nil if all their appends

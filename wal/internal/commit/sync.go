@@ -16,8 +16,14 @@ import (
 func (l *Line) Sync() error {
 	l.mu.Lock()
 	before := l.mu.losses.unawaited
+	newest := l.mu.seq
 	l.mu.marks.callers++
 	marked, err := l.syncWithOthers()
+	if err == nil && l.Relaxed && l.mu.synced < min(newest, l.mu.written) { // the newest append is lost, and proves nothing
+		l.mu.Unlock()
+		err = l.Flush()
+		l.mu.Lock()
+	}
 	if err == nil && !marked {
 		l.mu.Unlock()
 		err = l.lead(func(t *tail.Tail) error { // or it returns why it cannot

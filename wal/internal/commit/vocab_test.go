@@ -23,7 +23,7 @@ func pass(d time.Duration) {
 	time.Sleep(d) // real time: none, it is the bubble's
 }
 
-// open returns the Line of a new log on fsys. It is closed at the end of the test.
+// open returns the Line of a new log on fsys. If the test leaves it open, it is closed at the end.
 func open(t *testing.T, fsys vfs.FS, relaxed bool) *Line {
 	t.Helper()
 	require.NoError(t, fsys.Mkdir("log"))
@@ -44,7 +44,9 @@ func open(t *testing.T, fsys vfs.FS, relaxed bool) *Line {
 	l := New(Config{Relaxed: relaxed, SyncAfter: 10 * time.Millisecond, Logger: logger, Path: "log",
 		Events: Events{Turn: func(tail.Counts, time.Duration) {}}}, ch, w)
 	t.Cleanup(func() {
-		require.NoError(t, l.Close())
+		if l.Ended() != ErrClosed {
+			require.NoError(t, l.Close())
+		}
 		require.NoError(t, w.Close())
 	})
 	return l
