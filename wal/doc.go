@@ -32,6 +32,8 @@
 //
 //	docs/library/log.md        the calls, one after another
 //	docs/library/tasks.md      an engine with snapshots, a raft node, an outbox, a crash test
+//	docs/library/lsm.md        the journal of an LSM tree
+//	docs/library/valuelog.md   a store whose only data is the log
 //	docs/library/codec.md      encryption and compression
 //	docs/library/backup.md     copies, and which tools can make one
 //	docs/library/operating.md  errors, damage and repairs

@@ -25,6 +25,8 @@ var diagram = []row{
 	{"examples/kv", "examples/kv/internal/killtest examples/kv/internal/engine wal wal/archive wal/files wal/machine"},
 	{"examples/kv/internal/killtest", "examples/kv/internal/engine wal wal/machine"},
 	{"examples/kv/internal/engine", "wal wal/machine"},
+	{"examples/lsm", "wal wal/files"},
+	{"examples/valuelog", "wal"},
 	{"bench", "bench/internal/load wal internal/vfs"},
 	{"bench/internal/load", "wal wal/archive wal/streams internal/testkit/rounds"},
 	{"fuzz/world", "wal"},
