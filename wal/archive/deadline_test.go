@@ -58,6 +58,13 @@ var contextCalls = []contextCall{
 		}
 		return p.Wait(ctx)
 	}},
+	{"wal.Pending.WaitWritten", logs, 0, func(ctx context.Context, w *world, data []byte) error {
+		p, err := w.log.AppendContext(ctx, 0, data)
+		if err != nil {
+			return err
+		}
+		return p.WaitWritten(ctx)
+	}},
 	{"wal.Log.WaitDurable", logs, 0, func(ctx context.Context, w *world, data []byte) error {
 		p, err := w.log.AppendContext(ctx, 0, data)
 		if err != nil {
