@@ -152,7 +152,7 @@ func agreeOn(t *testing.T, files map[string][]byte) bool {
 	p, err := recovery.Examine(recovery.Config{FS: diskOf(t, files), Dir: corpusDir, Full: true})
 	require.NoError(t, err)
 	var damage *segment.CorruptError
-	if errors.As(p.Refusal(), &damage) {
+	if errors.As(firstDamage(p), &damage) {
 		require.Equal(t, refdecoder.Damaged, want.Verdict, "%v", damage)
 		require.Equal(t, segment.Name(want.BadID), filepath.Base(damage.Path), "%v", damage)
 		return false

@@ -272,7 +272,7 @@ func TestEveryRefusingRowIsReached(t *testing.T) {
 		reached[row]++
 	}
 	reach("@E", w.flip(c.newest, l.pieces[len(l.pieces)-4].from, 0))
-	reach("@J", w.flip(c.names[0], data(c.names[0], 1), 0))
+	reach("@J", w.flip(c.names[1], data(c.names[1], 1), 0))
 	reach("@N", w.flip(c.newest, data(c.newest, 3), 0))
 	reach("@C", w.replace(c.newest, make([]byte, len(c.files[c.newest]))))
 	for row, name := range map[string]string{"@B": c.names[1], "@D": c.newest} {

@@ -138,7 +138,7 @@ func (w *damageWorker) lsnAt(id uint64, off int64) wal.LSN {
 // so that reading may begin after it.
 func (c *corpus) beforeFirst(name string, off int64, first wal.LSN) bool {
 	l := c.layouts[name]
-	if l == nil || off < 4096 || name == c.newest {
+	if l == nil || off < 4096 {
 		return false
 	}
 	n := l.at(off)

@@ -228,8 +228,15 @@ func (w *damageWorker) observe(name string, first, last wal.LSN) (o outcome) {
 		return o
 	}
 	o.rows, o.tail = plan.Report.Rows, plan.Report.Tail
-	if err := plan.Refusal(); !o.corrupt(&o.byFull, "Examine", err) {
+	if !o.corrupt(&o.byFull, "Examine", firstDamage(plan)) {
 		return o
+	}
+	if len(plan.Report.Harmless) > 0 && plan.Refusal() == nil && o.tail != recovery.TailAmbiguous {
+		defer func() {
+			if o.byOpen != nil || o.byScan != nil || o.byRead != nil {
+				o.wrong = "verification calls the damage harmless"
+			}
+		}()
 	}
 	options := reopenOptions(w.mem)
 	options.Recovery = w.mode
@@ -271,6 +278,22 @@ func (w *damageWorker) observe(name string, first, last wal.LSN) (o outcome) {
 		}
 	}
 	return o
+}
+
+// firstDamage returns the damage that the second decoder finds, or nil. That decoder passes none, not even in dropped
+// records, and begins with the newest segment.
+func firstDamage(plan *recovery.Plan) error {
+	var first *segment.CorruptError
+	errors.As(plan.Refusal(), &first)
+	for _, e := range plan.Report.Harmless {
+		if first == nil || first.Path < e.Path || first.Path == e.Path && first.Offset > e.Offset || filepath.Base(first.Path) == segment.FrontName {
+			first = e
+		}
+	}
+	if first == nil {
+		return nil
+	}
+	return first
 }
 
 // observeRepair checks a log in which Open has flipped bits back. before is the report of the files

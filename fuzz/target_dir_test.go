@@ -574,9 +574,9 @@ func recoverDamaged(t *testing.T, d *dirImage, how byte) {
 	}
 	l, left, err := openCopy(t, e.mem, wal.Options{ReuseLSNs: true, Recovery: mode}, false)
 	if mode == wal.Strict && !forged && !b.ahead && e.err == nil {
-		want := d.judge()
-		require.Equal(t, want.Verdict != refdecoder.Valid, !e.sound(), "the second decoder: %+v; verify: %v", want, e.plan.Refusal())
-		if e.sound() {
+		want, damage := d.judge(), firstDamage(e.plan)
+		require.Equal(t, want.Verdict != refdecoder.Valid, damage != nil, "the second decoder: %+v; verify: %v", want, damage)
+		if damage == nil {
 			require.EqualValues(t, want.Last, e.plan.Report.Last)
 			if e.plan.Report.Tail != recovery.TailAmbiguous || err == nil && len(l.Recovery().Flipped) == 0 {
 				require.NoError(t, err)

@@ -128,6 +128,13 @@ func (c *candidate) close() {
 
 // scan reads the segment up to pin or, if pin is nil, as far as it verifies.
 func (c *candidate) scan(pin *segment.Pin) (*Scan, error) {
+	s, err := c.scanOrAwait(pin)
+	r := &c.plan.Report
+	r.Harmless = withDamage(r.Harmless, s.dropped.damage...)
+	return s, err
+}
+
+func (c *candidate) scanOrAwait(pin *segment.Pin) (*Scan, error) {
 	if c.plan.passing {
 		return c.scanPassing(pin)
 	}
@@ -144,7 +151,8 @@ func (c *candidate) newScan(sc *segment.Scanner, pin *segment.Pin) *Scan {
 	s.sc, s.pin, s.live = sc, pin, c.plan.cfg.Live
 	s.holes = c.plan.cfg.holes
 	if c.ID <= c.plan.Front.Newest { // else a reset may have begun it
-		s.frontLSN, s.passes = c.plan.Front.First, c.plan.cfg.Mode == PointInTime
+		s.frontLSN = c.plan.Front.First
+		s.dropped = c.dropped(pin)
 	}
 	if c.plan.Front.Newest == c.ID {
 		s.closedAt = c.plan.Front.Proved

@@ -161,12 +161,27 @@
 //     segment before it too. Only the damaged head said where that one ends.
 //
 // Open refuses a log if it cannot tell which files and records the log has: a file is missing, FRONT is
-// lost, or the newest segment has damage in synced data. It also needs the heads on both sides of a gap
-// in the ids of the segments. A crash or a truncation at the back may leave such a gap.
+// lost, or the newest segment has damage in synced data that the log needs. It also needs the heads on both
+// sides of a gap in the ids of the segments. A crash or a truncation at the back may leave such a gap.
 //
 // A read-only log that follows a writer returns a CorruptError from Follow and Err about two seconds
 // after it has come to damage. It needs a later group as evidence. If the damage is older than its Open,
 // and no sync has covered it, that evidence is the writer's next record.
+//
+// # Dropped records
+//
+// TruncateFront leaves the dropped records of a segment in its file. It notes in FRONT where they end, and where the newest
+// meta is. So without [Config.Full], the scan of the last segment begins at most 4 KiB before the first live record.
+// It needs a header after that place, which Close and each later append write. Otherwise it begins at the start.
+//
+// Except in mode [Paranoid], a scan passes damage that costs only dropped records, and lists it in Report.Harmless.
+// The damage still counts in these cases:
+//
+//   - It is in the head of a segment, or in the meta that is in force. That meta may lie among dropped records.
+//   - It may hide a newer meta, and FRONT does not rule that out. FRONT does after a Close, in a checkpoint, and for the
+//     bytes that its skip knows: see section 11 of package segment.
+//   - It hides the header of the last group. That is possible only after a crash.
+//   - The log's archive may lack these bytes: see [Config.Unarchived].
 //
 // # Passing damage
 //

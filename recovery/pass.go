@@ -36,17 +36,22 @@ func (d directory) with(id uint64) *directory {
 
 // notePassed reports damage. It replaces an earlier report of the same place.
 func (p *Plan) notePassed(list ...*segment.CorruptError) {
-	r := &p.Report
+	p.Report.Passed = withDamage(p.Report.Passed, list...)
+}
+
+// withDamage adds list to all, which is sorted by place.
+func withDamage(all []*segment.CorruptError, list ...*segment.CorruptError) []*segment.CorruptError {
 	for _, e := range list {
-		at, found := slices.BinarySearchFunc(r.Passed, e, func(a, b *segment.CorruptError) int {
+		at, found := slices.BinarySearchFunc(all, e, func(a, b *segment.CorruptError) int {
 			return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.Offset, b.Offset))
 		})
 		if found {
-			r.Passed[at] = e
+			all[at] = e
 		} else {
-			r.Passed = slices.Insert(r.Passed, at, e)
+			all = slices.Insert(all, at, e)
 		}
 	}
+	return all
 }
 
 // concludePassing plans a segment after a damaged last one. Its opening keeps the end and the meta.

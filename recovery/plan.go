@@ -18,7 +18,7 @@ type Mode uint8
 
 // The modes.
 const (
-	// Strict accepts every state that a crash can leave and refuses all damage to durable data.
+	// Strict accepts every state that a crash can leave and refuses all damage to durable data, except to dropped records.
 	Strict Mode = iota
 
 	// Paranoid verifies the whole log and refuses everything that would change a file, a torn tail
@@ -68,6 +68,10 @@ type Config struct {
 	// PassDamage makes Strict accept damage to durable data, and list it in Report.Passed: see the package
 	// comment. It has no effect with Full, or in another mode.
 	PassDamage bool
+
+	// Unarchived has the ID and the Length from which on the log's archive may lack the bytes. With Full, Strict then refuses
+	// damage to the dropped records there. nil: the log has no archive.
+	Unarchived *segment.Pin
 
 	// Partial says that the caller only reads. If a bad sector may hide the end of the log, the examination
 	// then returns no error, but a plan with [Plan.Hidden].

@@ -62,6 +62,9 @@ type Report struct {
 	Rows         []string                // labels of the decision table, in the order of the decisions
 	Flipped      []Place                 // bytes of the tail in which [Settle] has flipped a bit back
 
+	// Harmless lists the damage that has cost only dropped records, oldest first. Open reads few of those, and [Inspect] all.
+	Harmless []*segment.CorruptError
+
 	// Passed lists the damage that PassDamage has passed, oldest first. Each has cost the records from its LSN
 	// up to, and without, its Next. If Next is 0, only a read can tell. Reads may find more damage in older
 	// segments. A later recovery may list the same damage again.
@@ -94,6 +97,9 @@ func (r Report) String() string {
 	add(len(r.Strays) > 0, "not part of the log: %s", strings.Join(r.Strays, " "))
 	for _, f := range r.Flipped {
 		add(true, "flip back: %s", fmt.Sprintf("one bit of %s at %d", f.Path, f.Off))
+	}
+	for _, c := range r.Harmless {
+		add(true, "damage to dropped records: %v", c)
 	}
 	for _, c := range r.Passed {
 		add(true, "pass damage: %v", c)

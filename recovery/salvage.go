@@ -224,7 +224,6 @@ func (s *salvage) endIn(at *candidate) error {
 		what = actRewriteAndCut
 	}
 	s.accept(scan, what)
-	s.Renew = s.Renew || scan.passed // Strict refuses that damage in the last segment
 	return nil
 }
 

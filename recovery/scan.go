@@ -23,6 +23,8 @@ type Scan struct {
 	MetaCodec  segment.Codec
 	endGroup   int64
 	frameChain uint64
+	metaOff    int64
+	doubts     doubts
 
 	Index   *index.Index  // of the records before End
 	X       int64         // the first position that does not verify, or Size
@@ -44,14 +46,13 @@ type Scan struct {
 	frontLSN LSN              // the log's first LSN, if FRONT knows the segment; the records before it were durable
 	closedAt int64            // where FRONT says that Close or a recovery has ended it: all before was synced; 0: not known
 	holes    *holes           // of the examination; may be nil
-	passes   bool             // damage to records before frontLSN does not end the scan: PointInTime
+	dropped  dropped
 
 	// The state of the scan.
 	at     ending // where sc is
 	good   ending // the last place where the segment can end
 	before ending // the end of the group before the one that sc is in
 	marks  []mark // ends of groups above Proved, oldest first
-	passed bool   // the scan has passed damage
 
 	codecs segment.Codec // the bits of all frames so far
 
@@ -68,16 +69,29 @@ type ending struct {
 	endChain uint64
 	EndLSN   LSN
 	EndFrame int64
-	Meta     []byte
-	codec    segment.Codec // of Meta
 	key      segment.KeyID
+	metaFrame
 
 	metaUnknown bool // see Report
+	doubts      doubts
 
 	endGroup   int64  // offset of the last group header
 	watermark  int64  // in that header
 	frameChain uint64 // as endChain, at EndFrame
 	inBatch    bool   // the batch goes on after End
+}
+
+// metaFrame is the meta in force at an ending.
+type metaFrame struct {
+	Meta    []byte
+	codec   segment.Codec
+	metaOff int64 // 0: the segment has none before the ending
+}
+
+func (e *ending) takeMeta(f *segment.Frame) {
+	e.metaFrame = metaFrame{append([]byte{}, f.Data...), f.Codec, f.Off}
+	e.metaUnknown = false
+	e.doubts.meta = 0
 }
 
 // mark is the end of a group, and the last LSN before it.
@@ -109,20 +123,14 @@ func (s *Scan) endAt(e ending) {
 	s.Meta, s.endGroup, s.frameChain = e.Meta, e.endGroup, e.frameChain
 	s.MetaCodec, s.Key = e.codec, e.key
 	s.metaUnknown = e.metaUnknown
+	s.metaOff = e.metaOff
+	s.doubts = e.doubts
 }
 
 // run scans the segment, up to the pin if there is one. Then it looks for watermarks at X and
 // after it. Damage is a result. An error is one of the file, or a [segment.VersionError].
 func (s *Scan) run() error {
-	limit := s.Size
-	if s.pin != nil {
-		limit = min(limit, s.pin.Length)
-	}
-	s.sc.Start(&s.File, limit)
-	s.sc.Between(s.First.Base, 0)
-	s.reset()
-	s.Durable = s.First.Base - 1
-	if err := s.goOn(); err != nil {
+	if err := s.walkPastDropped(); err != nil {
 		return err
 	}
 	var err error
@@ -157,10 +165,12 @@ func (s *Scan) goOn() error {
 	default:
 		s.X, s.why = stop.Off, stop.Err
 		s.groupEnd, s.inGroup = s.sc.GroupEnd()
+		s.inGroup = s.inGroup || len(s.dropped.damage) > 0 && s.X < s.groupEnd // the scanner may have left the group
 	}
 	switch {
 	case s.pin != nil && s.X == s.pin.Length: // even within a batch
 		s.at.End, s.at.EndFrame = s.X, s.X
+		s.at.learnChain(s.pin.Chain)
 		s.endAt(s.at)
 	case !s.inGroup && !s.at.inBatch:
 		s.at.End = s.X
@@ -185,13 +195,9 @@ func (s *Scan) walk() (sealed bool) {
 		case segment.StepFrame:
 			s.takeFrame(s.sc.Frame())
 		default:
-			if s.passGap() {
-				continue
-			}
-			if !s.passes || !s.sc.PassDead(s.frontLSN) {
+			if !s.passDropped() && !s.passGap() {
 				return false
 			}
-			s.pass()
 		}
 	}
 }
@@ -201,6 +207,7 @@ func (s *Scan) takeGroup(g segment.Group) {
 	if len(s.gaps) > 0 && s.at.EndFrame == s.sc.GroupOff() { // the header of the group before may be lost
 		s.at.frameChain = g.Chain
 	}
+	s.at.learnChain(g.Chain)
 	s.at.End = s.sc.GroupOff() // the group before is whole
 	s.good, s.before = s.at, s.at
 	s.marks = append(s.marks, mark{s.at.End, s.at.EndLSN})
@@ -222,27 +229,12 @@ func (s *Scan) takeFrame(f *segment.Frame) {
 		at.EndLSN, at.key = f.LSN, segment.KeyOf(f.Codec, f.Data)
 		s.Index.Add(uint32(f.LSN-s.First.Base), f.Off)
 	case segment.TypeMeta:
-		at.Meta, at.codec = append([]byte{}, f.Data...), f.Codec
-		at.metaUnknown = false
+		at.takeMeta(f)
 	}
 	s.codecs |= f.Codec
 	if !f.More {
 		s.good = *at
 	}
-}
-
-// pass goes on after damage to dropped records.
-func (s *Scan) pass() {
-	s.passed = true
-	s.Index.Gap()
-	at, meta, codec := &s.at, s.at.Meta, s.at.codec
-	if at.inBatch { // the meta counts once the end of the batch is found
-		meta, codec = s.good.Meta, s.good.codec
-	}
-	at.End, at.EndFrame, at.EndLSN = s.sc.Off(), s.sc.Off(), s.sc.NextLSN()-1
-	at.frameChain, at.inBatch = at.endChain, false
-	s.good = *at
-	s.good.Meta, s.good.codec = meta, codec
 }
 
 // prove notes that a watermark covers the segment up to w.

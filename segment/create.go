@@ -79,7 +79,7 @@ func ready(fsys vfs.FS, temp, path string, file vfs.File, h Header, err error) (
 
 // newWriter returns the writer of a durable file that has only the header h.
 func newWriter(file vfs.File, path string, h Header) *Writer {
-	return &Writer{file: file, path: path, head: h, index: new(index.Index), off: HeaderSize, size: h.Size, synced: HeaderSize}
+	return &Writer{file: file, path: path, head: h, index: new(index.Index), outline: new(Outline), off: HeaderSize, size: h.Size, synced: HeaderSize}
 }
 
 // SetAside renames the file of a segment that the log has dropped and nobody reads, so that [Reuse]

@@ -333,8 +333,10 @@
 //	160   salt        u64       a hint: the salt of newest, if its opening group verifies with it
 //	168   meta sum    u64       a hint: H(salt of trimmed || H(the meta in force at its end, as
 //	                            stored)), or H(that salt) if there is no meta. 0 if a crash may
-//	                            bring back a file that a truncation at the back has dropped
-//	176   -           3912      zero
+//	                            bring back a file that a truncation at the back has dropped.
+//	                            With ENDED it is that of end, or 0
+//	176   skip        5 x u64   a hint: {offset, LSN, known, meta, sum}, see section 11
+//	216   -           3872      zero
 //	4088  checksum    u64       H(bytes 0 to 4087 || offset of the slot as u64)
 //
 // A log exists if FRONT does. Its newest segment is the one with the highest id whose opening group
@@ -430,4 +432,15 @@
 // label. An encrypted meta begins with n as u32, and its own first n bytes. These are its label, and the
 // encrypted rest follows. An encoded file is its codec as u8, and then data as for a record, with the
 // type 0 and the caller's label.
+//
+// # 11. Dropped records
+//
+// The records before first are dropped. A reader need not read them, and may pass damage in a segment whose id is not
+// above newest. It goes on at the next header or frame that verifies, if no record from first on lies before that. It must
+// still find the meta in force, and the checksum of the last header, or else refuse the log as section 7 says.
+//
+// The skip in FRONT helps with that. It is of the segment for which sum is H(salt || offset || LSN || known || meta).
+// Its LSN is at most first. The frame of that record begins at offset, or the frames before that record end there. Unless
+// known is 0, the bytes before known were durable when FRONT was written. Then meta is the offset of the last meta frame
+// among them, or 0 if there is none. A reader may ignore the skip, and a writer may set it to zero.
 package segment

@@ -184,14 +184,19 @@ func (s *Scanner) locate(lsn LSN) (end int64, chain uint64, err error) {
 // [Scanner.Resume] does, so the index leads to every record that verifies. The error is a
 // [VersionError], or that of the file.
 func (f *File) BuildIndex(end int64) (*index.Index, error) {
-	return f.BuildIndexFunc(end, func(LSN) {})
+	return f.BuildIndexFunc(Skip{}, end, func(LSN) {})
 }
 
-// BuildIndexFunc is [File.BuildIndex], and calls sound for each record that verifies, in order.
-func (f *File) BuildIndexFunc(end int64, sound func(LSN)) (*index.Index, error) {
+// BuildIndexFunc is [File.BuildIndex], and calls sound for each record that verifies, in order. It begins at from, unless
+// that is zero.
+func (f *File) BuildIndexFunc(from Skip, end int64, sound func(LSN)) (*index.Index, error) {
 	x := new(index.Index)
 	var s Scanner
-	s.Start(f, end)
+	if from.Off == 0 {
+		s.Start(f, end)
+	} else {
+		s.StartAt(f, end, from.Off, from.LSN, 0)
+	}
 	s.Between(f.First.Base, 0) // the opening group may be lost
 	for {
 		switch s.Next() {

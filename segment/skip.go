@@ -73,24 +73,3 @@ func (s *Scanner) PassGroup() bool {
 	s.SkipGroup()
 	return true
 }
-
-// PassDead continues a scan that has ended at damage to a record before first, the first LSN of the
-// log. A truncation has dropped that record. PassDead does not skip a meta, which may be in force.
-// It returns false if the scan cannot continue.
-func (s *Scanner) PassDead(first LSN) bool {
-	if !s.ended || s.stop.Kind != StopInvalid || !s.inGroup || s.next >= first {
-		return false
-	}
-	if s.left > s.group.Records-s.records { // one of the other frames may be a meta
-		return false
-	}
-	stop := s.stop
-	s.stop, s.ended = Stop{}, false
-	if s.group.End() <= first && s.begin+s.group.Length <= s.limit {
-		s.SkipGroup()
-	} else if !s.skipTo(first) {
-		s.end(stop)
-		return false
-	}
-	return true
-}

@@ -22,6 +22,8 @@ type Writer struct {
 	head  Header
 	index *index.Index
 
+	outline *Outline // the log keeps it longer than the Writer
+
 	// The content of the file: synced <= off.
 	off    int64  // where the next group begins
 	size   int64  // the file has at least that many bytes
@@ -38,6 +40,7 @@ type Writer struct {
 	// Scratch of a group being finished.
 	sums  xxhash.Digest
 	marks []mark
+	meta  int64  // offset of its last meta; 0: it has none
 	draft []byte // memory of room
 }
 
@@ -59,6 +62,9 @@ func (w *Writer) File() vfs.File { return w.file }
 // Index returns the index of the records written so far. Other goroutines may read it while the
 // Writer writes.
 func (w *Writer) Index() *index.Index { return w.index }
+
+// Outline returns where the newest frames are. Each write updates it.
+func (w *Writer) Outline() *Outline { return w.outline }
 
 // Base returns the first LSN of the segment; 0 before Open.
 func (w *Writer) Base() LSN { return w.base }
@@ -206,6 +212,7 @@ func (w *Writer) finishGroup(g *Group, head, tail []byte) (next LSN) {
 	g.Length = align(end, w.head.Unit) - w.off
 	w.sums.Reset()
 	w.marks = w.marks[:0]
+	w.meta = 0
 	next = w.finish(g, head[GroupHeaderSize:], w.off+GroupHeaderSize, w.next)
 	next = w.finish(g, tail, w.off+int64(len(head)), next)
 	g.body = w.sums.Sum64()
@@ -222,6 +229,10 @@ func (w *Writer) wrote(g *Group, next LSN, rest int64) {
 	w.off += g.Length
 	w.rest = max(w.rest, rest)
 	w.chain, w.next = g.Sum, next
+	if g.Kind == KindGroup || g.Kind == KindOpening {
+		w.outline.End = w.off
+		w.outline.Meta = max(w.outline.Meta, w.meta)
+	}
 }
 
 // RestRoom is the capacity in bytes after the drafts that lets [Writer.Write] write any group in
@@ -255,6 +266,8 @@ func (w *Writer) finish(g *Group, b []byte, off int64, next LSN) LSN {
 			}
 			next++
 			g.Records++
+		} else if Type(b[frmType]) == TypeMeta {
+			w.meta = off
 		}
 		sum := frameSum(b, w.head.Salt, off, lsn, binary.LittleEndian.Uint64(b[frmSum:]))
 		binary.LittleEndian.PutUint64(b[frmSum:], sum)

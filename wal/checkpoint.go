@@ -69,8 +69,8 @@ import (
 //   - [ErrClosed]: Close was called. It also ends a Checkpoint that runs.
 //   - [CorruptError]: the log is damaged, or the earlier checkpoint is too damaged to compare it
 //     with the log. The path says which.
-//   - [UnreadableError]: a bad sector hides bytes that the copy needs. It needs no header, no seal and no slot of
-//     FRONT. It needs dropped records until the log drops their segment.
+//   - [UnreadableError]: a bad sector hides bytes that the copy needs. It needs no header, no seal, no slot of
+//     FRONT and no dropped record.
 //   - [ErrCorrupt]: the log is that of a set of streams or of a machine, and lacks records that they need.
 //   - An error of [Log.Rotate], or of the file system.
 func (l *Log) Checkpoint(dir string) (last LSN, err error) {
@@ -260,6 +260,7 @@ func (l *Log) imageBeside() (front frontfile.Front, err error) {
 	front = frontfile.Front{Log: p.Front.Log, First: p.Front.First, Oldest: 1, Ended: true, End: p.Pin, Codecs: p.Front.Codecs, Key: p.Front.Key}
 	if len(p.Chain) > 0 {
 		front.Oldest, front.Newest = p.Chain[0], p.Pin.ID
+		front.MetaSum = frontfile.SumMeta(p.Pin.Salt, p.Meta)
 	}
 	return front, nil
 }

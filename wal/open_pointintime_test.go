@@ -107,24 +107,6 @@ func TestPointInTimeKeepsOnlyWhatLiesBehindDamage(t *testing.T) {
 	}
 }
 
-// TestPointInTimeKeepsRecordsAfterADroppedOneThatIsDamaged, in the last segment too, which Strict
-// refuses, but not after that recovery.
-func TestPointInTimeKeepsRecordsAfterADroppedOneThatIsDamaged(t *testing.T) {
-	l := open(t, Options{})
-	for range 10 {
-		l.batch(10, nil)
-	}
-	l.truncateFront(50)
-	l.close()
-	rot(t, l.fs, segment1, l.want[15])
-	require.ErrorIs(t, second(Open(l.dir, &l.opts)), ErrCorrupt)
-	l.opts.Recovery, l.opts.ReuseLSNs = PointInTime, true
-	l.openAgain().is(50, 100)
-	l.close()
-	l.opts.Recovery = Strict
-	l.openAgain().is(50, 100)
-}
-
 // TestPointInTimeKeepsTheRecordsAfterDroppedOnes whatever is damaged among the dropped ones: they
 // are all that the oldest segment has, and it is not removed while it takes appends.
 func TestPointInTimeKeepsTheRecordsAfterDroppedOnes(t *testing.T) {
@@ -178,14 +160,15 @@ func TestPointInTimeKeepsTheRecordsAfterDroppedOnes(t *testing.T) {
 	}
 }
 
-// TestPointInTimeRemovesNoLiveRecords: damage to the header of a dropped group hides the live ones
-// after it.
+// TestPointInTimeRemovesNoLiveRecords: damage that begins among dropped records and reaches the first live
+// one hides the later ones.
 func TestPointInTimeRemovesNoLiveRecords(t *testing.T) {
 	l := open(t, Options{}).fill(100)
 	l.truncateFront(50)
 	l.close()
-	at := strings.Index(string(content(t, l.fs, segment1)), l.want[30])
-	change(t, l.fs, segment1, int64(at)-segment.FrameHeaderSize-segment.GroupHeaderSize, "rotten")
+	off, _ := frameOf(l, l.want[30])
+	_, end := frameOf(l, l.want[50])
+	change(t, l.fs, segment1, off, string(make([]byte, end-off)))
 	l.opts.Recovery, l.opts.ReuseLSNs = PointInTime, true
 	for range 3 {
 		l.openAgain().is(50, 49)
@@ -195,13 +178,14 @@ func TestPointInTimeRemovesNoLiveRecords(t *testing.T) {
 	require.Contains(t, string(left), l.want[99])
 }
 
-// TestPointInTimeKeepsAsideWhatADamagedLengthHides: it leads from a dropped record past the first
+// TestPointInTimeKeepsWhatADamagedLengthHides: it leads from a dropped record past the first
 // live one.
-func TestPointInTimeKeepsAsideWhatADamagedLengthHides(t *testing.T) {
+func TestPointInTimeKeepsWhatADamagedLengthHides(t *testing.T) {
 	l := open(t, Options{})
 	var b Batch
 	for lsn := 1; lsn <= 100; lsn++ {
-		b.Add(fmt.Appendf(nil, "record %9d", lsn))
+		l.want[LSN(lsn)] = fmt.Sprintf("record %9d", lsn)
+		b.Add([]byte(l.want[LSN(lsn)]))
 	}
 	require.NoError(t, second(l.AppendBatch(&b)))
 	l.truncateFront(50)
@@ -209,8 +193,8 @@ func TestPointInTimeKeepsAsideWhatADamagedLengthHides(t *testing.T) {
 	at := strings.Index(string(content(t, l.fs, segment1)), fmt.Sprintf("record %9d", 30))
 	change(t, l.fs, segment1, int64(at)-segment.FrameHeaderSize, "\x30") // 16, and another frame
 	l.opts.Recovery, l.opts.ReuseLSNs = PointInTime, true
-	l.openAgain().is(50, 49)
-	require.Equal(t, []string{filepath.Base(segment1)}, l.Recovery().Quarantined)
+	l.openAgain().is(50, 100)
+	require.Empty(t, l.Recovery().Quarantined)
 }
 
 // TestFailedPointInTimeRecoveryDeletesNothing: the recovery keeps no segment, and cannot rename
@@ -274,8 +258,6 @@ func TestDamageToADroppedRecordOfAKilledLog(t *testing.T) {
 	l.fs = l.memory().Clone() // as the process left it
 	rot(t, l.fs, segment2, l.want[9])
 	l.opts.FS = l.fs
-	require.ErrorIs(t, second(Open(l.dir, &l.opts)), ErrCorrupt)
-	l.opts.Recovery, l.opts.ReuseLSNs = PointInTime, true
 	l.openAgain().is(21, 35)
 	require.Equal(t, "m", string(l.Meta()))
 }

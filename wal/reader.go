@@ -399,6 +399,9 @@ func (r *Reader) Close() error {
 // the loop begins. Data is valid until the next step. The body of the loop may call any method of
 // the log.
 //
+// To read the whole log, pass FirstLSN(). A lower LSN, 0 included, gives [ErrTruncated], so a replay never skips dropped
+// records in silence.
+//
 // A loop over a few records is cheap: it reads and allocates little more than these records take.
 //
 // If there is an error, the last step has it, with a zero Record. The errors are those of

@@ -175,7 +175,11 @@ func (s *scrubber) verify(l *Log, list chain.List, at int) (end int64, err error
 	}
 	sc := &s.scanner
 	sc.Start(&e.File, end)
-	if err := s.scan(l.chain.First.Load()); err != nil {
+	after := l.chain.Last.Load() + 1
+	if next != nil {
+		after = next.Base()
+	}
+	if err := s.scan(l.chain.First.Load(), after); err != nil {
 		return end, err
 	}
 	if err := sc.Err(); err != nil {
@@ -189,12 +193,14 @@ func (s *scrubber) verify(l *Log, list chain.List, at int) (end int64, err error
 }
 
 // scan moves the scanner to its limit or to the first damage, at the rate of the scrub. It skips
-// damage to records before first. The error is errEnded.
-func (s *scrubber) scan(first LSN) error {
+// damage to records before first. The segment has no record from after on. The error is errEnded.
+func (s *scrubber) scan(first, after LSN) error {
 	sc, counted := &s.scanner, int64(0)
 	sc.SetChunk(scrubStep)
 	for more := true; more; {
-		more = sc.Next() != segment.StepEnd || sc.PassDead(first)
+		if sc.Next() == segment.StepEnd {
+			more, _ = sc.PassDropped(first, after)
+		}
 		if read := sc.Off() - counted; read >= scrubStep || !more {
 			s.bytes.Add(uint64(read))
 			counted = sc.Off()

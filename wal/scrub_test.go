@@ -154,7 +154,8 @@ func TestDamageToWhatATruncationDroppedHarmsNobody(t *testing.T) {
 				l.close()
 				plan, err := recovery.Examine(recovery.Config{FS: l.fs, Dir: l.dir, Full: true})
 				require.NoError(t, err)
-				require.ErrorIs(t, plan.Refusal(), ErrCorrupt, "walctl verify reports it all the same")
+				require.NoError(t, plan.Refusal())
+				require.Len(t, plan.Report.Harmless, 1, "walctl verify mentions it")
 				l.opts.Recovery, l.opts.ReuseLSNs = PointInTime, true
 				l.openAgain().is(first, last)
 				require.Empty(t, l.Recovery().Quarantined)

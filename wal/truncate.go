@@ -36,6 +36,8 @@ import (
 // large as a new segment may be. It looks at the free space for each new segment, at each truncation, and
 // after each MiB of appends. In an idle log, Reclaim deletes them.
 //
+// Dropped records that stay in a file cost only space. Open skips them, and damage to them does not count.
+//
 // On APFS and ZFS, and after a btrfs snapshot, TruncateFront needs a new block, and may fail on a full disk.
 //
 // The errors:

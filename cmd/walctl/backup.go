@@ -40,8 +40,8 @@ To restore a backup, stop the program, and run "walctl restore -replace OUT DIR"
 
 Each run reads and verifies the whole backup, and replaces its damaged files. So it takes
 about as long as "walctl verify OUT", plus the time to copy. If backup says that the log
-is damaged, keep OUT, and run "walctl verify DIR". Damage to a dropped record counts too,
-until the log has removed its whole segment.`,
+is damaged, keep OUT, and run "walctl verify DIR". Damage to records that a truncation
+has dropped does not stop a backup.`,
 	examples: []example{
 		{"walctl backup /var/lib/db/wal /backup/db-wal", "makes a backup, or brings it up to date"},
 	},

@@ -17,7 +17,7 @@ can have touched. verify writes nothing, and works while a program uses the log.
 
 The first line is the verdict. It decides the exit code:
 
-  sound      0  nothing is damaged
+  sound      0  nothing is damaged, or only records that a truncation has dropped
   degraded   5  all records are whole. A second copy is damaged, or a file has a wrong
                 name that Open does not need. "walctl repair" puts it right
   torn       3  a crash interrupted a write. The next Open cuts off that write. No

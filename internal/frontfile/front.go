@@ -38,9 +38,12 @@ type Front struct {
 	Trimmed uint64
 	Length  int64
 
-	// MetaSum is the [SumMeta] of the meta at the end of segment Trimmed, for a reader that cannot read all of it.
+	// MetaSum is the [SumMeta] of the meta at the end of segment Trimmed, or at End, for a reader that cannot read all of it.
 	// It is 0 if a crash may bring back a file that a truncation at the back has dropped.
 	MetaSum uint64
+
+	// Skip leads past the dropped records in the segment of record First. It may be zero.
+	Skip segment.Skip
 
 	// Ended says that the log is a checkpoint that no writer has opened. It ends at End, whatever
 	// follows in the files. If End.ID is 0, it has no segment.
@@ -120,6 +123,11 @@ const (
 	frtReady      = 152
 	frtNewestSalt = 160
 	frtMetaSum    = 168
+	frtSkipOff    = 176
+	frtSkipLSN    = 184
+	frtSkipEnd    = 192
+	frtSkipMeta   = 200
+	frtSkipSum    = 208
 	frtSum        = slotSize - 8
 )
 
@@ -147,6 +155,11 @@ func (f Front) encode(off int64) []byte {
 	binary.LittleEndian.PutUint64(b[frtReady:], f.Ready)
 	binary.LittleEndian.PutUint64(b[frtNewestSalt:], f.NewestSalt)
 	binary.LittleEndian.PutUint64(b[frtMetaSum:], f.MetaSum)
+	binary.LittleEndian.PutUint64(b[frtSkipOff:], uint64(f.Skip.Off))
+	binary.LittleEndian.PutUint64(b[frtSkipLSN:], uint64(f.Skip.LSN))
+	binary.LittleEndian.PutUint64(b[frtSkipEnd:], uint64(f.Skip.End))
+	binary.LittleEndian.PutUint64(b[frtSkipMeta:], uint64(f.Skip.Meta))
+	binary.LittleEndian.PutUint64(b[frtSkipSum:], f.Skip.Sum)
 	f.encodeEnd(b)
 	f.encodeCodecs(b)
 	binary.LittleEndian.PutUint64(b[frtSum:], slotSum(b, off))
@@ -223,6 +236,15 @@ func decodeSlot(b []byte) Front {
 		Length:     int64(binary.LittleEndian.Uint64(b[frtLength:])),
 		MetaSum:    binary.LittleEndian.Uint64(b[frtMetaSum:]),
 		generation: binary.LittleEndian.Uint64(b[frtGeneration:]),
+	}
+	f.Skip = segment.Skip{
+		Off: int64(binary.LittleEndian.Uint64(b[frtSkipOff:])),
+		LSN: segment.LSN(binary.LittleEndian.Uint64(b[frtSkipLSN:])),
+		Outline: segment.Outline{
+			End:  int64(binary.LittleEndian.Uint64(b[frtSkipEnd:])),
+			Meta: int64(binary.LittleEndian.Uint64(b[frtSkipMeta:])),
+		},
+		Sum: binary.LittleEndian.Uint64(b[frtSkipSum:]),
 	}
 	f.Ended, f.End = decodeEnd(b)
 	f.Codecs, f.Key = decodeCodecs(b)

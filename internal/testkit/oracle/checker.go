@@ -146,6 +146,9 @@ func examineImage(img *memfs.Mem, reached map[string]bool) error {
 	if img.Hash() != before {
 		return errors.New("examine changed the disk")
 	}
+	if damage := plan.Report.Harmless; len(damage) > 0 {
+		return fmt.Errorf("dropped records were durable, and are damaged: %w", damage[0])
+	}
 	if err := plan.Refusal(); err != nil {
 		return fmt.Errorf("examine refuses the log: %w", err)
 	}

@@ -63,7 +63,7 @@ type target struct {
 	had  []string        // names of the files that were there before, sorted
 	old  frontfile.Front // of the earlier checkpoint; zero: there is none
 
-	log segment.LogID // of the source
+	front frontfile.Front // of the newest image of the source
 
 	staged   map[string]bool        // names whose files wait under their temporary names
 	verified map[string]segment.Pin // how far a kept or staged segment was verified
@@ -185,7 +185,7 @@ func (t *target) prepare() (img *image, err error) {
 	if err != nil {
 		return nil, err
 	}
-	t.log = img.front.Log
+	t.front = img.front
 	img.parts, err = t.readParts(img.front)
 	if err != nil {
 		return nil, err

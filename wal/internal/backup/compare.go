@@ -90,7 +90,7 @@ func (t *target) guessFront(log segment.LogID) (old frontfile.Front, err error) 
 		if !ok {
 			continue
 		}
-		c, err := t.scanFile(t.lock, t.dir, segment.Pin{ID: id})
+		c, err := t.scanFile(t.lock, t.dir, segment.Pin{ID: id}, t.front.First)
 		if err != nil {
 			return old, err
 		}
@@ -112,7 +112,7 @@ func (t *target) compareSegments(img *image, old frontfile.Front) error {
 		if at, found := img.find(end.ID); found {
 			return t.compareShared(img.parts[at:], old, end, more)
 		}
-		c, err := t.scanFile(t.lock, t.dir, end)
+		c, err := t.scanFile(t.lock, t.dir, end, old.First)
 		if err != nil {
 			return err
 		}
@@ -142,7 +142,7 @@ func (t *target) compareShared(parts []part, old frontfile.Front, end segment.Pi
 		return newer(old)
 	}
 	if ours.Length < end.Length {
-		c, err := t.scanFile(t.lock, t.dir, end)
+		c, err := t.scanFile(t.lock, t.dir, end, old.First)
 		if err != nil && !errors.Is(err, segment.ErrCorrupt) {
 			return err
 		}
@@ -155,7 +155,7 @@ func (t *target) compareShared(parts []part, old frontfile.Front, end segment.Pi
 		return newer(old)
 	}
 	parts[0].end = end // the earlier checkpoint needs that much until the new one counts
-	_, err := t.scanFile(t.src.FS, t.src.Dir, end)
+	_, err := t.scanFile(t.src.FS, t.src.Dir, end, t.front.First)
 	if errors.Is(err, segment.ErrCorrupt) { // the source has lost bytes before it was truncated
 		return newer(old)
 	}

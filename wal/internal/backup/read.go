@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/frontfile"
@@ -15,7 +16,7 @@ import (
 
 // file is a file that is open for reading. Its reads fail once the source has stopped the call.
 type file struct {
-	vfs.File
+	content io.ReaderAt
 	path    string // for errors; a staged file has that of the source
 	size    int64
 	stopped func() error
@@ -27,7 +28,13 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 	if err := f.stopped(); err != nil {
 		return 0, err
 	}
-	return f.File.ReadAt(p, off)
+	return f.content.ReadAt(p, off)
+}
+
+// with returns f with other bytes.
+func (f file) with(content io.ReaderAt) *file {
+	f.content = content
+	return &f
 }
 
 // read opens the file at path and calls do with it.
@@ -41,7 +48,7 @@ func (t *target) read(fsys vfs.FS, path string, do func(*file) error) error {
 	if err != nil {
 		return err
 	}
-	return do(&file{File: f, path: path, size: info.Size, stopped: t.src.Stopped})
+	return do(&file{content: f, path: path, size: info.Size, stopped: t.src.Stopped})
 }
 
 // head reads the header and the opening of f, which must be the segment that end names. If end has
@@ -49,7 +56,7 @@ func (t *target) read(fsys vfs.FS, path string, do func(*file) error) error {
 func (t *target) head(f *file, end segment.Pin) (s *segment.File, err error) {
 	s = &segment.File{ReaderAt: f, Path: f.path}
 	s.Header, err = segment.ReadHeader(f, f.path, end.ID)
-	if errors.Is(err, segment.ErrUnreadable) && s.RebuildHeader(t.log, end.ID, end.Salt, f.size) {
+	if errors.Is(err, segment.ErrUnreadable) && s.RebuildHeader(t.front.Log, end.ID, end.Salt, f.size) {
 		f.lostHeader = err
 	} else if err != nil {
 		return nil, err
@@ -91,27 +98,29 @@ type contents struct {
 	meta   []byte        // in force at the end, as it is stored
 	codec  segment.Codec // of meta
 	newest int64         // offset of the last record or meta after the opening; 0: there is none
+
+	hidesMeta error // damage to dropped records that may hide a newer meta; nil: there is none
 }
 
 // scanFile is scan for the segment in dir.
-func (t *target) scanFile(fsys vfs.FS, dir string, end segment.Pin) (c contents, err error) {
+func (t *target) scanFile(fsys vfs.FS, dir string, end segment.Pin, first segment.LSN) (c contents, err error) {
 	err = t.read(fsys, segment.Path(dir, end.ID), func(f *file) error {
-		c, err = t.scan(f, end)
+		c, err = t.scan(f, end, first)
 		return err
 	})
 	return c, err
 }
 
 // scan verifies the segment f up to end. If end has only an id, the segment ends at its seal, or
-// with the last frame that verifies.
-func (t *target) scan(f *file, end segment.Pin) (contents, error) {
+// with the last frame that verifies. scan passes damage to the records before first, which are dropped.
+func (t *target) scan(f *file, end segment.Pin, first segment.LSN) (contents, error) {
 	s, err := t.head(f, end)
 	if err != nil {
 		return contents{}, err
 	}
 	sc := &t.scanner
 	sc.Start(s, cmp.Or(end.Length, f.size))
-	c := walk(sc, s)
+	c := walk(sc, s, first, end)
 	switch err := sc.Err(); {
 	case end.Length == 0 && (err == nil || errors.Is(err, segment.ErrCorrupt)):
 	case err != nil:
@@ -119,25 +128,48 @@ func (t *target) scan(f *file, end segment.Pin) (contents, error) {
 	case c.end.Length != end.Length || c.end.Chain != end.Chain || c.end.Last != end.Last:
 		return c, &segment.CorruptError{Path: f.path, Offset: c.end.Length, LSN: c.end.Last + 1,
 			Reason: fmt.Sprintf("the segment does not end as the log says: at %d, with LSN %d", end.Length, end.Last)}
+	case c.hidesMeta != nil && end == t.front.End && t.front.MetaSum != frontfile.SumMeta(end.Salt, c.meta):
+		return c, c.hidesMeta
 	}
 	return c, nil
 }
 
-// walk moves sc through the segment s, until the scan ends or comes to a seal.
-func walk(sc *segment.Scanner, s *segment.File) contents {
+// walk moves sc through the segment s, until the scan ends or comes to a seal. For first and end, see scan.
+func walk(sc *segment.Scanner, s *segment.File, first segment.LSN, end segment.Pin) contents {
 	c := contents{log: s.Header.Log, first: s.First, end: segment.Pin{ID: s.Header.ID, Salt: s.Header.Salt}}
-	for step := sc.Next(); step != segment.StepEnd && sc.Group().Kind != segment.KindSeal; step = sc.Next() {
-		c.end.Length = sc.Off()
-		c.end.Chain = sc.Chain()
-		c.end.Last = sc.NextLSN() - 1
-		if f := sc.Frame(); step == segment.StepFrame {
-			if f.Type == segment.TypeMeta {
-				c.meta, c.codec = append(c.meta[:0], f.Data...), f.Codec
+	var after segment.LSN
+	if end.Length > 0 {
+		after = end.Last + 1
+	}
+	for {
+		switch step := sc.Next(); {
+		case sc.Group().Kind == segment.KindSeal:
+			return c
+		case step == segment.StepFrame:
+			c.take(sc.Frame())
+		case step == segment.StepEnd:
+			damage := sc.Stop()
+			passed, mayHideMeta := sc.PassDropped(first, after)
+			if !passed {
+				return c
 			}
-			if f.Off >= s.First.End {
-				c.newest = f.Off
+			c.newest = damage.Off
+			if mayHideMeta {
+				c.hidesMeta = damage.Err
 			}
 		}
+		c.end.Length = sc.Off()
+		c.end.Chain = cmp.Or(sc.Chain(), end.Chain)
+		c.end.Last = sc.NextLSN() - 1
 	}
-	return c
+}
+
+func (c *contents) take(f *segment.Frame) {
+	if f.Type == segment.TypeMeta {
+		c.meta, c.codec = append([]byte{}, f.Data...), f.Codec
+		c.hidesMeta = nil
+	}
+	if f.Off >= c.first.End {
+		c.newest = f.Off
+	}
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -34,7 +35,7 @@ func (t *target) stageSidecar(img *image) error {
 	if sidecar.Named == nil || len(img.parts) == 0 {
 		return nil
 	}
-	c, err := t.scanFile(t.src.FS, t.src.Dir, img.front.End)
+	c, err := t.scanFile(t.src.FS, t.src.Dir, img.front.End, img.front.First)
 	if err != nil {
 		return err
 	}
@@ -88,7 +89,7 @@ func (t *target) stageSegment(end segment.Pin) error {
 	if t.staged[name] {
 		t.drop(name)
 	}
-	if t.keeps(name, t.verifier(end)) {
+	if t.keeps(name, t.verifier(end, t.front.First)) {
 		return nil
 	}
 	return t.read(t.src.FS, segment.Path(t.src.Dir, end.ID), func(f *file) error {
@@ -97,11 +98,27 @@ func (t *target) stageSegment(end segment.Pin) error {
 			return err
 		}
 		err = t.stageWhole(f, s, end)
-		if !errors.Is(err, segment.ErrUnreadable) {
+		if errors.Is(err, segment.ErrUnreadable) {
+			err = t.stageGroups(f, s, end)
+		}
+		isBad := errors.Is(err, segment.ErrUnreadable) || errors.Is(err, segment.ErrCorrupt)
+		if !isBad || s.First.Base >= t.front.First {
 			return err
 		}
-		return t.stageGroups(f, s, end)
+		if again := t.stageLive(f, s, end); !errors.Is(again, segment.ErrCorrupt) { // otherwise err names the cause
+			return again
+		}
+		return err
 	})
+}
+
+// firstNeeded returns the first record that a staged segment must have. If the file replaces one of the earlier
+// checkpoint, that checkpoint needs its records until the new one counts.
+func (t *target) firstNeeded(end segment.Pin) segment.LSN {
+	if end.ID == t.old.End.ID {
+		return min(t.old.First, t.front.First)
+	}
+	return t.front.First
 }
 
 // stageWhole links or copies the segment s in f.
@@ -110,38 +127,61 @@ func (t *target) stageWhole(f *file, s *segment.File, end segment.Pin) error {
 	if err != nil {
 		return err
 	}
+	verify := t.verifier(end, t.firstNeeded(end))
 	if sealed {
-		return t.stage(segment.Name(end.ID), f, f.size, true, t.verifier(end))
+		return t.stage(segment.Name(end.ID), f, f.size, true, verify)
 	}
-	return t.stage(segment.Name(end.ID), f, max(end.Length, s.First.Step), !t.src.Live, t.verifier(end))
+	return t.stage(segment.Name(end.ID), f, max(end.Length, s.First.Step), !t.src.Live, verify)
 }
 
 // stageGroups copies a segment that may have a bad sector outside of its groups. The copy has a new header, and no seal.
 func (t *target) stageGroups(f *file, s *segment.File, end segment.Pin) error {
-	from := *f
-	from.File = patched{f.File, s.Header.Encode()}
-	return t.stage(segment.Name(end.ID), &from, max(end.Length, s.First.Step), false, t.verifier(end))
+	from := f.with(spliced{bytes.NewReader(s.Header.Encode()), segment.HeaderSize, f})
+	return t.stage(segment.Name(end.ID), from, max(end.Length, s.First.Step), false, t.verifier(end, t.firstNeeded(end)))
 }
 
-// patched is a segment with another header.
-type patched struct {
-	vfs.File
-	header []byte
-}
-
-func (f patched) ReadAt(p []byte, off int64) (int, error) {
-	n := copy(p, f.header[min(off, segment.HeaderSize):])
-	if n == len(p) {
-		return n, nil
+// stageLive is stageGroups for a segment whose dropped records may be damaged or unreadable. The copy has zeros for a bad
+// sector. If the earlier checkpoint ends in that segment and is sound, the copy begins with its bytes.
+func (t *target) stageLive(f *file, s *segment.File, end segment.Pin) error {
+	name := segment.Name(end.ID)
+	from := spliced{bytes.NewReader(s.Header.Encode()), segment.HeaderSize, new(vfs.Holes).Around(f)}
+	stage := func() error {
+		return t.stage(name, f.with(from), max(end.Length, s.First.Step), false, t.verifier(end, t.front.First))
 	}
-	m, err := f.File.ReadAt(p[n:], off+int64(n))
+	if end.ID != t.old.End.ID {
+		return stage()
+	}
+	if _, err := t.scanFile(t.lock, t.dir, t.old.End, t.old.First); errors.Is(err, segment.ErrCorrupt) || errors.Is(err, fs.ErrNotExist) {
+		return stage()
+	}
+	return t.read(t.lock, t.path(name), func(earlier *file) error {
+		from.head, from.size = earlier, t.old.End.Length
+		return stage()
+	})
+}
+
+// spliced has the first size bytes of head, and the later ones of rest.
+type spliced struct {
+	head io.ReaderAt
+	size int64
+	rest io.ReaderAt
+}
+
+func (s spliced) ReadAt(p []byte, off int64) (n int, err error) {
+	if off < s.size {
+		n, err = s.head.ReadAt(p[:min(int64(len(p)), s.size-off)], off)
+	}
+	if err != nil || n == len(p) {
+		return n, err
+	}
+	m, err := s.rest.ReadAt(p[n:], off+int64(n))
 	return n + m, err
 }
 
-// verifier returns the test for the target's copy of the segment that ends at end.
-func (t *target) verifier(end segment.Pin) func(*file) error {
+// verifier returns the test for the target's copy of the segment that ends at end. It needs no record before first.
+func (t *target) verifier(end segment.Pin, first segment.LSN) func(*file) error {
 	return func(f *file) error {
-		c, err := t.scan(f, end)
+		c, err := t.scan(f, end, first)
 		if err := cmp.Or(err, f.lostHeader); err != nil {
 			return err
 		}

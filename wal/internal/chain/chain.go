@@ -34,6 +34,7 @@ type Chain struct {
 	list    atomic.Pointer[List]
 
 	log     atomic.Pointer[segment.LogID] // of the segments; nil before Show
+	skip    atomic.Pointer[segment.Skip]  // of FRONT, at the last Show
 	closed  atomic.Bool
 	Rewinds Rewinds
 	News    chansync.Signal // fires after each change
@@ -106,8 +107,9 @@ func (c *Chain) Show(list List, plan *recovery.Plan, meta *codec.Meta) {
 			s.Suspect.Store(true)
 		}
 	}
-	log := plan.Front.Log
+	log, skip := plan.Front.Log, plan.Front.Skip
 	c.log.Store(&log)
+	c.skip.Store(&skip)
 	c.SetList(list)
 	c.Meta.Store(meta)
 	c.Durable.Store(plan.Report.Durable)

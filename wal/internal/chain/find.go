@@ -105,7 +105,8 @@ func (s *Segment) endAtSeal(next uint64) bool {
 	return true
 }
 
-// EndAfter returns where the log ends if last is its last record. first is its first record.
+// EndAfter returns where the log ends if last is its last record. first is its first record. If that leaves no record,
+// and damage hides the place among the dropped ones, the result is zero: the log needs none of its segments.
 func (l List) EndAfter(last, first LSN) (segment.Pin, error) {
 	at, err := l.At(max(last, first))
 	if err != nil {
@@ -119,13 +120,18 @@ func (l List) EndAfter(last, first LSN) (segment.Pin, error) {
 	}
 	s := l[at]
 	end, sum, err := s.Locate(s.index.Load(), s.End.Load(), last)
-	if errors.Is(err, segment.ErrUnreadable) {
+	var damage *segment.CorruptError
+	isDropped := errors.As(err, &damage) && damage.LSN < first
+	if isDropped || errors.Is(err, segment.ErrUnreadable) {
 		end, sum, err = s.locateAround(last, err)
+	}
+	if isDropped && err != nil && last < first {
+		return segment.Pin{}, nil
 	}
 	return segment.Pin{ID: s.ID, Salt: s.Header.Salt, Length: end, Durable: end, Chain: sum, Last: last}, err
 }
 
-// locateAround is [segment.File.Locate] past the bad sectors before record last. It needs that record and the header
+// locateAround is [segment.File.Locate] past the bad sectors and the damage before record last. It needs that record and the header
 // of its group. Otherwise it returns cause.
 func (s *Segment) locateAround(last LSN, cause error) (end int64, chain uint64, err error) {
 	var sc segment.Scanner
@@ -136,7 +142,7 @@ func (s *Segment) locateAround(last LSN, cause error) (end int64, chain uint64, 
 			return 0, 0, cause
 		}
 	}
-	if _, inGroup := sc.GroupEnd(); !inGroup || sc.Frame().LSN != last {
+	if groupEnd, _ := sc.GroupEnd(); sc.Off() > groupEnd || sc.Frame().LSN != last {
 		return 0, 0, cause
 	}
 	return sc.Frame().End(), sc.Chain(), nil

@@ -176,7 +176,7 @@ func (s *Segment) Index() (*index.Index, error) {
 	}
 	if x == nil {
 		var holes vfs.Holes
-		if x, err = s.around(&holes).BuildIndex(s.End.Load()); err != nil {
+		if x, err = s.around(&holes).BuildIndexFunc(s.skip(), s.End.Load(), func(LSN) {}); err != nil {
 			return nil, err
 		}
 		if x.Len() == 0 && len(holes.All()) > 0 { // the whole disk may be gone for a moment

@@ -21,6 +21,8 @@ type Segment struct {
 
 	lost *segment.CorruptError // set with Header: why nothing in the file verifies; nil: something may
 
+	outline *segment.Outline // for the leader, while this is the newest segment; nil: not known
+
 	// Set by the constructor, then read-only.
 	ID      uint64
 	Written bool // since Open; if it is the newest segment, it takes appends
@@ -105,6 +107,7 @@ func (c *Chain) Writing(w *segment.Writer) *Segment {
 	s.Header, s.First.Base = w.Header(), w.Base()
 	s.First.End, s.First.Chain = w.OpeningEnd()
 	s.size = w.Reserved()
+	s.outline = w.Outline()
 	s.index.Store(w.Index())
 	s.loaded.Store(true)
 	s.file = w.File()
@@ -131,6 +134,7 @@ func (s *Segment) found(scan *recovery.Scan) {
 			s.loaded.Store(true)
 		}
 		s.index.Store(scan.Index)
+		s.outline = scan.Outline()
 	}
 	s.End.Store(scan.Pin().Length)
 }

@@ -121,7 +121,7 @@ func (s *Segment) NextSurvey(lsn LSN, tried *Survey) (v *Survey, final bool, err
 	}
 	var holes vfs.Holes
 	began := time.Now()
-	v.Index, err = s.around(&holes).BuildIndexFunc(s.End.Load(), reach)
+	v.Index, err = s.around(&holes).BuildIndexFunc(segment.Skip{}, s.End.Load(), reach)
 	if err != nil {
 		return nil, false, err
 	}

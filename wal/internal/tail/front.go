@@ -40,6 +40,7 @@ func (t *Tail) first() LSN {
 func (t *Tail) frontOf(first LSN, oldest uint64) frontfile.Front {
 	f := t.marked()
 	f.First = first
+	f.Skip = t.next.Segments.SkipTo(first, t.written.last, f.Skip)
 	if list := t.next.Segments; len(list) > 0 {
 		f.Oldest = list[list.From(oldest)].ID
 		if id := t.newest().ID; id > f.Newest {

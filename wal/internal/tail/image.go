@@ -1,6 +1,9 @@
 package tail
 
 import (
+	"cmp"
+
+	"github.com/tidemark/tidemark/internal/format/codec"
 	"github.com/tidemark/tidemark/internal/frontfile"
 )
 
@@ -17,6 +20,7 @@ func (t *Tail) NeedsSegment() bool {
 // records to the segments of the copy. They are durable once a [Request] that follows is done. For the
 // errors, see [Tail.Rotate].
 func (t *Tail) Image() (frontfile.Front, error) {
+	meta := cmp.Or(t.written.meta, &codec.Meta{}) // the next segment may encrypt it anew
 	if t.NeedsSegment() {
 		if err := t.beginNext(); err != nil {
 			return frontfile.Front{}, err
@@ -30,6 +34,7 @@ func (t *Tail) Image() (frontfile.Front, error) {
 	front := frontfile.Front{Log: t.front.Log, First: t.first(), Oldest: 1, Ended: true, End: end, Codecs: t.front.Codecs, Key: t.marked().Key}
 	if len(list) > 0 {
 		front.Oldest, front.Newest = list[0].ID, end.ID
+		front.MetaSum = frontfile.SumMeta(end.Salt, meta.Stored)
 	}
 	return front, nil
 }

@@ -20,6 +20,8 @@ type Head struct {
 	Dead    bool         // no longer part of the log: truncated, reset or cut off
 	Foreign bool         // of another log, or another segment than the one that belongs here
 	Parted  bool         // the log goes on, but the segment after this one is missing or damaged
+
+	firstLive segment.LSN // a truncation has dropped the records before it; 0: FRONT does not know the segment
 }
 
 // Begun reports whether the segment has a valid opening group.
@@ -30,6 +32,16 @@ func (h *Head) MayGrow() bool { return h.End == nil && !h.Parted }
 
 // EndsBefore reports whether End leaves the byte at off out of the log.
 func (h *Head) EndsBefore(off int64) bool { return h.End != nil && off >= h.End.Length }
+
+// PassDropped continues sc, a scan of h that has ended at damage, if that has cost only dropped records.
+func (h *Head) PassDropped(sc *segment.Scanner) bool {
+	var end segment.LSN
+	if h.End != nil && h.End.Length == sc.Limit() {
+		end = h.End.Last + 1
+	}
+	passed, _ := sc.PassDropped(h.firstLive, end)
+	return passed
+}
 
 // IsEnd reports whether sc, a scan of h, has stopped at the end of the segment or at a torn tail. Otherwise it
 // has stopped at damage, at a newer version, or at bytes that cannot be read. Only [recovery.Examine] can tell whether
@@ -81,6 +93,10 @@ func (h *Head) scanExtent() (Extent, error) {
 		case segment.StepFrame:
 			last = max(last, sc.Frame().LSN)
 		case segment.StepEnd:
+			if h.PassDropped(&sc) {
+				last = sc.NextLSN() - 1
+				continue
+			}
 			if err := fileError(sc.Stop().Err); err != nil {
 				return Extent{Last: last}, err
 			}

@@ -26,6 +26,10 @@ func Arrange(front frontfile.Front, heads []*Head) Layout {
 		h.Foreign = h.HeaderErr == nil && lineage.IsOfOtherLog(h.Header, front.Log)
 		h.Dead = !h.Foreign // until the walk comes to it
 		h.Parted = false
+		h.firstLive = 0
+		if h.ID <= front.Newest {
+			h.firstLive = front.First
+		}
 		if files[h.ID] == nil || h.HeaderErr == nil {
 			files[h.ID] = h
 		}

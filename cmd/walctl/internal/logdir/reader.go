@@ -374,6 +374,11 @@ func (r *reader) takeFrame(f *segment.Frame) error {
 
 // passStop is called when the scan has ended. It returns true if the scan can go on after damage.
 func (r *reader) passStop() (bool, error) {
+	if !r.opts.Rescue && r.at.PassDropped(&r.scan) { // a rescue also finds out whether a meta is lost
+		r.next = max(r.next, r.scan.NextLSN())
+		r.meta = nil
+		return true, nil
+	}
 	why := r.scan.Err()
 	if r.opts.Follow && r.at.MayGrow() && errors.Is(why, segment.ErrCorrupt) {
 		return false, nil // the next look reads these bytes again

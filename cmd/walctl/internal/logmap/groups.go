@@ -42,6 +42,9 @@ func (m *mapper) walk(h *logdir.Head, s *picture.Segment, limit int64) error {
 			} else if err != nil {
 				return err
 			}
+			if !m.damaged && h.PassDropped(sc) {
+				continue
+			}
 			if !m.damaged {
 				return nil
 			}

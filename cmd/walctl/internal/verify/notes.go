@@ -45,8 +45,20 @@ func (v *Result) Notes() (n Notes, err error) {
 	if v.snapshot != nil {
 		n.addf("The raft node does not start: %v. %s", v.snapshot, v.snapshot.Advice())
 	}
+	v.noteHarmless(&n)
 	v.noteOpen(&n)
 	return n, err
+}
+
+// noteHarmless mentions the damage to dropped records in a log that has no other.
+func (v *Result) noteHarmless(n *Notes) {
+	if v.IsDamaged() || len(v.Plan.Report.Harmless) == 0 {
+		return
+	}
+	for _, e := range v.Plan.Report.Harmless {
+		n.addf("%s at %d: %s. A truncation has dropped the records there.", e.Path, e.Offset, e.Reason)
+	}
+	n.addf("The log does not need those bytes, and deletes them with their segment. But check the disk.")
 }
 
 // noteOthers mentions the files that are not part of the log.

@@ -78,6 +78,9 @@ func (v *Result) judge() (verdict Verdict, why string) {
 	case v.outside != nil && v.outside != kind.GroupSnapshots: // verify has checked those
 		return Sound, "the log is not damaged, but it is no whole backup without " + v.outside.What + ", which verify cannot check"
 	}
+	if len(r.Harmless) > 0 {
+		return Sound, "only dropped records are damaged"
+	}
 	return Sound, "nothing is damaged"
 }
 

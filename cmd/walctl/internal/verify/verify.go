@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/draft"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
+	"github.com/tidemark/tidemark/internal/format/holdmark"
 	"github.com/tidemark/tidemark/internal/format/kind"
 	"github.com/tidemark/tidemark/internal/format/queuefmt"
 	"github.com/tidemark/tidemark/internal/unfinished"
@@ -73,6 +74,9 @@ func Run(ctx context.Context, log content.Log, o Options) (*Result, error) {
 		return n, err
 	})
 	v := &Result{log: log, outlook: Starts, cfg: recovery.Config{FS: fsys, Dir: log.Path, Full: true, Live: true, ExpectLSN: o.Expect}}
+	if mark, files, _ := holdmark.Read(log.FS, log.Path); len(files) > 0 { // the examination meets an error too
+		v.cfg.Unarchived = &segment.Pin{ID: mark.From, Length: mark.Length}
+	}
 	err := v.examine(ctx)
 	if errors.As(err, &v.unfinished) {
 		return &Result{log: log, unfinished: v.unfinished, outlook: Refuses}, nil
