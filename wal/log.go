@@ -69,6 +69,7 @@ type openLog struct {
 	holds *holdsfile.File
 	scrub *scrubber
 	disk  *vfs.Watched // is lock
+	meter *vfs.Metered // below disk
 	stuck *hookRunner  // calls Hooks.Stuck
 
 	viewer   *viewer.Viewer // nil unless the log is read-only

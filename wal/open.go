@@ -180,7 +180,8 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 		return nil, fmt.Errorf("wal: %w", err)
 	}
 	admission := newAdmission(dir, o, lock)
-	disk := vfs.Watch(lock, dir)
+	meter := vfs.Meter(lock, dir, takesDiskBytes)
+	disk := vfs.Watch(meter, dir)
 	lock = disk
 	o.FS = lock
 	plan, meta, err := settle(dir, o, lock, admission)
@@ -193,6 +194,7 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 		return nil, fmt.Errorf("wal: %w", err)
 	}
 	l := newLog(dir, o)
+	l.meter = meter
 	l.watch(disk, o.StuckAfter)
 	l.note(plan)
 	l.report.Copy = l.report.Copy || admission.marked

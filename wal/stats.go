@@ -1,9 +1,16 @@
 package wal
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/tail"
 )
@@ -33,6 +40,10 @@ type Stats struct {
 	// LiveBytes is the result of [Log.LiveBytes], or -1 if that would take I/O. Open reads no old
 	// segments. Their sizes are known after a replay of all records, or one call of Log.LiveBytes.
 	LiveBytes int64
+
+	// DiskBytes is the result of [Log.DiskBytes], or -1 if that would take I/O: always in a read-only log, and otherwise
+	// while the log has a segment that nobody has read since Open. After one call of Log.DiskBytes it is known.
+	DiskBytes int64
 
 	// HeldBytes is the size of the dropped segments that the log keeps because its archive lacks them. An upload
 	// frees them, and so does archive.End. It is 0 in a read-only log.
@@ -89,7 +100,9 @@ func (l *Log) Stats() Stats {
 	s.HeldBytes = l.chain.HeldBytes()
 	s.Unreadable, s.ReadErr = l.chain.Sectors.Stats()
 	s.DroppedCalls = l.hooks.droppedCalls()
+	s.DiskBytes = -1
 	if l.disk != nil {
+		s.DiskBytes = l.meter.Bytes()
 		s.SyncAge = l.disk.Age()
 	}
 	if l.line != nil {
@@ -129,6 +142,72 @@ func (l *Log) LiveBytes() (int64, error) {
 			return 0, err
 		}
 	}
+}
+
+// DiskBytes returns how many bytes the log takes on the disk: the sizes of FRONT, of all segments with their reserved space,
+// and of the files that wait for reuse or removal. It leaves out other files in the directory, such as quarantined ones. Unlike
+// a walk over the directory, it is safe while the log renames and removes files.
+//
+// A log that is open for writing needs I/O only for the first call, and then has the result in [Stats] too. A read-only log
+// looks at each file in each call. The errors are [ErrClosed], and those of the file system.
+func (l *Log) DiskBytes() (int64, error) {
+	const tries = 10 // a writer in another process may change the names during each one
+	for try := 1; ; try++ {
+		if l.isClosed() {
+			return 0, ErrClosed
+		}
+		if l.meter != nil && l.meter.Bytes() >= 0 { // it stays known
+			return l.meter.Bytes(), nil
+		}
+		size, isWhole, err := l.measure()
+		if err != nil && !l.isClosed() {
+			return 0, fmt.Errorf("wal: %w", err)
+		}
+		if err == nil && (isWhole || try == tries) {
+			return size, nil
+		}
+	}
+}
+
+// measure adds up the sizes of the log's files. isWhole is false if one has lost its name meanwhile. It may have another now.
+func (l *Log) measure() (size int64, isWhole bool, err error) {
+	names, err := l.fs.List(l.dir)
+	if err != nil {
+		return 0, false, err
+	}
+	isWhole = true
+	for _, name := range names {
+		if !takesDiskBytes(name) {
+			continue
+		}
+		n, err := sizeOf(l.fs, filepath.Join(l.dir, name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return 0, false, err
+		}
+		size += n
+		isWhole = isWhole && err == nil
+	}
+	return size, isWhole, nil
+}
+
+func sizeOf(fsys FS, path string) (int64, error) {
+	file, err := fsys.Open(path, vfs.ReadOnly)
+	if err != nil {
+		return 0, err
+	}
+	defer file.Close() // it was not even read
+	info, err := file.Stat()
+	return info.Size, err
+}
+
+// takesDiskBytes reports whether the file with that name counts in DiskBytes.
+func takesDiskBytes(name string) bool {
+	base, isTemp := strings.CutSuffix(name, segment.TempExt)
+	if isTemp && base != segment.FrontName {
+		base += segment.Ext
+	}
+	_, isSegment := segment.ParseName(base)
+	return isSegment || base == segment.FrontName
 }
 
 // SegmentInfo describes one segment of the log.

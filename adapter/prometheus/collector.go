@@ -54,9 +54,15 @@ func NewCollector() *Collector { return new(Collector) }
 // argument. After an error nothing has changed.
 func (c *Collector) Add(name string, l *wal.Log) error {
 	if l != nil {
-		_, _ = l.LiveBytes() // the first call may open files, and a scrape must not wait for the disk
+		measure(l)
 	}
 	return c.add(name, source{log: l})
+}
+
+// measure lets the Stats of l have its sizes. The first calls may open files, and a scrape must not wait for the disk.
+func measure(l *wal.Log) {
+	_, _ = l.LiveBytes()
+	_, _ = l.DiskBytes()
 }
 
 // AddSet is [Collector.Add] for a set of streams. It reports the log of the set, and totals over all
@@ -67,6 +73,7 @@ func (c *Collector) AddSet(name string, set *streams.Set) error {
 		return fmt.Errorf("walprom: set %q is nil, want a set from streams.Open", name)
 	}
 	set.Stats() // the first call may open files, and a scrape must not wait for the disk
+	measure(set.Log())
 	return c.add(name, source{log: set.Log(), set: set})
 }
 

@@ -9,7 +9,7 @@
 //
 // # Metrics
 //
-// Each series has the label "log", with the name from [Collector.Add]. A log has 44 series.
+// Each series has the label "log", with the name from [Collector.Add]. A log has 45 series.
 // Counters and histograms start at 0 when the log is opened.
 //
 //	tidemark_wal_state                      1 for the current state, 0 for the other four
@@ -25,6 +25,7 @@
 //	tidemark_wal_held_records               records that holds protect from TruncateFront
 //	tidemark_wal_segments                   segments that the log has now
 //	tidemark_wal_live_bytes                 bytes in the segments from the first record on
+//	tidemark_wal_disk_bytes                 bytes of the files, with reserved space; not for a read-only log
 //	tidemark_wal_sync_age_seconds           how long the oldest write or sync that runs now has run
 //	tidemark_wal_sync_duration_seconds      histogram of syncs
 //	tidemark_wal_commit_duration_seconds    histogram of the longest wait in each group commit

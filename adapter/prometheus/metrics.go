@@ -45,7 +45,10 @@ var metrics = []metric{
 		func(s *snapshot) uint64 { return s.held }),
 	number(gauge, "segments", "Segments that the log has now.",
 		func(s *snapshot) uint64 { return uint64(s.stats.Segments) }),
-	liveBytes("live_bytes", "Bytes in the segments from the first record on."),
+	size("live_bytes", "Bytes in the segments from the first record on.",
+		func(s *snapshot) int64 { return s.stats.LiveBytes }),
+	size("disk_bytes", "Bytes of the log's files, with reserved space and recycled files.",
+		func(s *snapshot) int64 { return s.stats.DiskBytes }),
 
 	seconds("sync_age_seconds", "How long the oldest write or sync that runs now has run.",
 		func(s *snapshot) time.Duration { return s.stats.SyncAge }),
@@ -119,12 +122,12 @@ func seconds(name, help string, value func(*snapshot) time.Duration) metric {
 	}}
 }
 
-// liveBytes has no series while the size is not known.
-func liveBytes(name, help string) metric {
+// size has no series while the size is not known.
+func size(name, help string, value func(*snapshot) int64) metric {
 	desc := describe(name, help, "log")
 	return metric{desc, func(ch chan<- prometheus.Metric, s *snapshot) {
-		if s.stats.LiveBytes >= 0 {
-			ch <- prometheus.MustNewConstMetric(desc, gauge, float64(s.stats.LiveBytes), s.name)
+		if value(s) >= 0 {
+			ch <- prometheus.MustNewConstMetric(desc, gauge, float64(value(s)), s.name)
 		}
 	}}
 }

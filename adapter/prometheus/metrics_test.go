@@ -90,6 +90,7 @@ func TestLiveBytesCoverTheSegmentsOfAnEarlierRun(t *testing.T) {
 		size := l.Stats().LiveBytes
 		require.Equal(t, l.Segments()[0].Size+l.Segments()[1].Size, size)
 		requireValues(t, c, map[string]float64{"live_bytes": float64(size)})
+		requireValues(t, c, map[string]float64{"disk_bytes": float64(l.Stats().DiskBytes)})
 	})
 }
 

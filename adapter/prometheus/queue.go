@@ -17,7 +17,7 @@ func (c *Collector) AddQueue(name string, q *queue.Queue) error {
 	if q == nil {
 		return fmt.Errorf("walprom: queue %q is nil, want a queue from queue.Open", name)
 	}
-	_, _ = q.Log().LiveBytes() // as in Add
+	measure(q.Log())
 	return c.add(name, source{log: q.Log(), queue: q, stats: new(statsReader)})
 }
 
