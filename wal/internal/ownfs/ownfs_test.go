@@ -9,10 +9,12 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -139,33 +141,26 @@ func TestLogWritesNoZerosAhead(t *testing.T) {
 	require.InDelta(t, 1_100_000, w.written.Load(), 100_000)
 }
 
-// The engine links the old segments for a backup of its own, on a file system that does not count names.
+// A dropped segment may have a name in a backup, and a user's file system may not tell.
 func TestLogReusesNoFile(t *testing.T) {
-	disk := waltest.New(512)
-	o := options(&wrapper{FS: disk})
-	o.SegmentSize = 32 << 10
-	l := open(t, "log", o)
-	add(t, l, 100)
-	require.NoError(t, l.Close())
-	l = open(t, "log", o)
-	kept := map[string][]byte{}
-	for _, s := range l.Segments()[:2] {
-		name := filepath.Base(s.Path)
-		require.NoError(t, disk.Link(s.Path, name))
-		var err error
-		kept[name], err = disk.ReadFile(name)
-		require.NoError(t, err)
+	reuses := func(t *testing.T, wrap func(*waltest.Disk) files.FS) bool {
+		disk := waltest.New(512)
+		o := options(wrap(disk))
+		o.SegmentSize = 32 << 10
+		l := open(t, "log", o)
+		for range 4 {
+			add(t, l, 100)
+			synctest.Wait()
+			require.NoError(t, l.TruncateFront(l.LastLSN()))
+			synctest.Wait()
+		}
+		require.NoError(t, l.Close())
+		return regexp.MustCompile(`rename \w+\.seg \w+\.tmp`).MatchString(disk.Trace())
 	}
-	for range 3 {
-		require.NoError(t, l.TruncateFront(l.LastLSN()))
-		add(t, l, 100)
-	}
-	require.NoError(t, l.Close())
-	for name, was := range kept {
-		is, err := disk.ReadFile(name)
-		require.NoError(t, err)
-		require.True(t, bytes.Equal(was, is), name)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		require.False(t, reuses(t, func(d *waltest.Disk) files.FS { return &wrapper{FS: d} }))
+		require.True(t, reuses(t, func(d *waltest.Disk) files.FS { return d }))
+	})
 }
 
 func TestCopyByHardLinksStaysAsItIs(t *testing.T) {
@@ -198,7 +193,9 @@ func TestAppendToARemovedFileFails(t *testing.T) {
 		require.ErrorIs(t, err, vfs.ErrRemoved)
 	}
 	check(minimal.On(disk.FS()), disk, "log")
-	check(&wrapper{FS: files.OS()}, files.OS(), t.TempDir())
+	if runtime.GOOS != "windows" { // there a removed file may keep its name while it is open
+		check(&wrapper{FS: files.OS()}, files.OS(), t.TempDir())
+	}
 }
 
 func TestMovedLogSparesTheLogInItsPlace(t *testing.T) {
