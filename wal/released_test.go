@@ -38,6 +38,7 @@ var releasedLogs = []struct {
 	{"1a442383-closed", 71, 125, "2c432ef9de82ed53f202ebccbc2eca88754ea8818305c0017af95c91add3c749"},
 	{"1a442383-killed", 71, 125, "eed25e3914abcdc7c50074fe1127adc6012a148fa872e79b6d75bb21708df96c"},
 	{"1a442383-backup", 71, 125, "2fc16fc6f4ba3f2e71afea54bd87bdf4659f1166046ed38e85b1a80bbac4d5df"},
+	{"c30e6802-skip", 71, 125, "7fe6dbe074a7bdc5718eeec3db630bf7a5bb8126dd6c767b2a08151895b4b670"}, // FRONT says where the dropped records end
 	{"1a442383-accepted", 1, 125, releasedLosses["1a442383-accepted"]},
 	{"1a442383-giving-up", 1, 125, releasedLosses["1a442383-giving-up"]},
 }
