@@ -363,8 +363,13 @@ func closed(s *suite) {
 	_, err = f.WriteAt([]byte("x"), 0)
 	s.is(err, fs.ErrClosed)
 	_, err = f.Stat()
-	s.is(err, fs.ErrClosed)
-	s.is(f.Allocate(100), fs.ErrClosed)
+	for _, err := range []error{err, f.Allocate(100)} {
+		if runtime.GOOS == "windows" && s.uncounted { // there Stat of a closed *os.File has another error
+			s.fails(err)
+		} else {
+			s.is(err, fs.ErrClosed)
+		}
+	}
 	s.is(f.Truncate(0), fs.ErrClosed)
 	s.is(f.Sync(), fs.ErrClosed)
 	f = s.open("f", vfs.ReadOnly)
