@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/supply"
 )
 
@@ -38,17 +39,29 @@ func (t *Tail) first() LSN {
 // frontOf returns the FRONT of the log as it is written, with first as its first LSN. The log needs
 // no segment before the one with the id oldest.
 func (t *Tail) frontOf(first LSN, oldest uint64) frontfile.Front {
+	var f frontfile.Front
+	list := t.next.Segments
+	if len(list) > 0 {
+		f = t.frontUpTo(t.newest(), first, list[list.From(oldest)].ID)
+	} else {
+		f = t.frontUpTo(nil, first, t.front.Oldest)
+	}
+	f.Skip = list.SkipTo(first, t.written.last, t.front.Skip)
+	return f
+}
+
+// frontUpTo returns a FRONT that names no segment after newest, which may be nil. It has no skip, since that would say
+// how far a segment is durable. oldest is the id of a segment.
+func (t *Tail) frontUpTo(newest *chain.Segment, first LSN, oldest uint64) frontfile.Front {
 	f := t.marked()
 	f.First = first
-	f.Skip = t.next.Segments.SkipTo(first, t.written.last, f.Skip)
-	if list := t.next.Segments; len(list) > 0 {
-		f.Oldest = list[list.From(oldest)].ID
-		if id := t.newest().ID; id > f.Newest {
-			f.Newest, f.NewestSize = id, 0
-			f.NewestSalt = t.newest().Salt()
-			f.Proved = 0
-			f.Ready = 0
-		}
+	f.Oldest = oldest
+	f.Skip = segment.Skip{}
+	if newest != nil && newest.ID > f.Newest {
+		f.Newest, f.NewestSize = newest.ID, 0
+		f.NewestSalt = newest.Salt()
+		f.Proved = 0
+		f.Ready = 0
 	}
 	if t.grown.id == f.Newest {
 		f.NewestSize = t.grown.size

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/frontfile"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 )
@@ -120,22 +119,6 @@ func (t *Tail) newestDurable(oldest int) *chain.Segment {
 		}
 	}
 	return list[oldest]
-}
-
-func (t *Tail) frontUpTo(newest *chain.Segment, first LSN, oldest uint64) frontfile.Front {
-	f := t.marked()
-	f.First = first
-	f.Oldest = oldest
-	if newest.ID > f.Newest {
-		f.Newest, f.NewestSize = newest.ID, 0
-		f.NewestSalt = newest.Salt()
-		f.Proved = 0
-		f.Ready = 0
-	}
-	if t.grown.id == f.Newest {
-		f.NewestSize = t.grown.size
-	}
-	return f
 }
 
 // IsWorthEnding reports whether a truncation that drops all records should end the active segment, so that it needs no sync.
