@@ -2,7 +2,6 @@ package fuzz
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -71,11 +70,12 @@ func runWriters(s Script, n, each int) ([]Point, error) {
 	return w.Points, w.resolve()
 }
 
-// write appends in one of three ways, again and again.
+// write appends again and again, and waits in each way in turn.
 func (w *writers) write(g, each int) error {
+	kinds := append([]oracle.Kind{oracle.AppendBatch}, oracle.MixedWaits...)
 	for i := range each {
 		pass(time.Duration(g*131+i*17) * time.Microsecond)
-		kind := []oracle.Kind{oracle.Append, oracle.AppendBatch, oracle.AppendBatchAsync}[(g+i)%3]
+		kind := kinds[(2*g+i)%len(kinds)]
 		a := &writing{op: kind.Of(fmt.Sprintf("g%d.%d %0*d", g, i, 50+g*i*90, 7))}
 		if kind == oracle.AppendBatch {
 			a.op.Data = append(a.op.Data, fmt.Sprintf("g%d.%d, the second of a batch", g, i))
@@ -84,9 +84,6 @@ func (w *writers) write(g, each int) error {
 		w.all = append(w.all, a)
 		w.mu.Unlock()
 		placed, err := a.op.Call(w.Log)
-		if err == nil && kind == oracle.AppendBatchAsync {
-			err = placed.Wait(context.Background())
-		}
 		if err != nil {
 			return err
 		}
@@ -125,7 +122,7 @@ func (w *writers) resolve() error {
 			if history.Newest() <= n {
 				return fmt.Errorf("at point %d an append returned, and one before it was not called yet", i)
 			}
-			history.Durable(n + 1)
+			history.Returned(n+1, w.Script.Options.Sync)
 		}
 		w.Points[i].Bounds = history.Bounds()
 	}
@@ -137,10 +134,10 @@ func TestConcurrentAppendsSurviveEveryCrash(t *testing.T) {
 	e := newEnumeration(scale.Pick(t, 4, 24, 24, 200))
 	for n := range scale.Pick(t, 4, 24, 24, 200) {
 		s := Script{Ops: fmt.Sprintf("writers %d", n), Unit: []int{512, 4096}[n%2], Lazy: n%4 > 1, Seed: uint64(n)}
-		s.Options.SegmentSize = 8 << 10
+		s.Options = wal.Options{SegmentSize: 8 << 10, Sync: wal.SyncPolicy(n % 3), SyncEvery: time.Millisecond}
 		var points []Point
 		execute(t, func() (err error) {
-			points, err = runWriters(s, 2+n%5, 3+n%3)
+			points, err = runWriters(s, 2+n%5, 3+n/3%3)
 			return err
 		})
 		e.add(s, points)

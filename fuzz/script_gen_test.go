@@ -128,9 +128,9 @@ func Scripts(n int) []Script {
 // kind comes after two records and before one of the letters in then.
 func KindScripts(then string) []Script {
 	var g generator
-	for _, letter := range then {
-		for _, kind := range oracle.Kinds() {
-			for _, policy := range []wal.SyncPolicy{wal.SyncAlways, wal.SyncNone} {
+	for i, letter := range then {
+		for j, kind := range oracle.Kinds() {
+			for _, policy := range []wal.SyncPolicy{wal.SyncAlways, relaxed(i + j)} {
 				g.add(Script{
 					Ops:     beginning + string(Draw) + string(letter),
 					Drawn:   []oracle.Kind{kind},
@@ -143,6 +143,9 @@ func KindScripts(then string) []Script {
 	}
 	return g.list
 }
+
+// relaxed returns the two relaxed policies in turn.
+func relaxed(n int) wal.SyncPolicy { return []wal.SyncPolicy{wal.SyncNone, wal.SyncInterval}[n%2] }
 
 // ReclaimScripts returns scripts in which Reclaim replaces the newest segment: in the run that has written it, after Close,
 // and after a kill.
@@ -189,6 +192,12 @@ func ReuseScripts() (list []Script) {
 			s.From = len(again)
 		}
 		s.Options.SegmentSize = 16 << 10
+		list = append(list, s)
+	}
+	// A relaxed log recycles files once a caller has waited for a sync. Several groups in such a file may then be unsynced.
+	for i, ops := range []string{"ap", "wAk", "vA"} {
+		s := Script{Ops: "y" + again + ops, From: len(again) + 1, Unit: []int{512, 4096}[i%2], Seed: uint64(i)}
+		s.Options = wal.Options{SegmentSize: 16 << 10, Sync: relaxed(i)}
 		list = append(list, s)
 	}
 	return list

@@ -71,7 +71,8 @@ var workloads = []workload{
 		r.async(100) // Close makes it durable
 	}},
 	{"interval", logOf(2), wal.Options{Sync: wal.SyncInterval}, func(r *run) {
-		for range 5 {
+		together(r)
+		for range 2 {
 			r.append(2500)
 			r.rest()
 		}
@@ -82,10 +83,13 @@ var workloads = []workload{
 		r.append(10)
 	}},
 	{"unsynced", logOf(2), wal.Options{Sync: wal.SyncNone}, func(r *run) {
-		for range 4 {
+		together(r)
+		for range 3 {
 			r.append(2500)
 			r.rest()
 		}
+		r.truncateFront(100) // it drops segments that are not synced
+		r.append(10)
 		r.truncateBack(1)
 		r.async(10)
 		r.idle(time.Second)
@@ -247,7 +251,7 @@ var damagedLog = func(t *testing.T) *memfs.Mem {
 	return m
 }
 
-// together has several goroutines append, and one follow. After a fault, the log must
+// together has several goroutines append, with each way to wait, and one follow. After a fault, the log must
 // release all that wait.
 func together(r *run) {
 	const goroutines, each = 4, 3
@@ -263,16 +267,11 @@ func together(r *run) {
 		}
 	}()
 	var ops []oracle.Op
-	for range goroutines * each {
-		ops = append(ops, oracle.Append.Of(r.data(900)))
+	for i := range goroutines * each {
+		ops = append(ops, oracle.MixedWaits[i%len(oracle.MixedWaits)].Of(r.data(900)))
 	}
 	for mine := range slices.Chunk(ops, each) {
-		go func() {
-			for _, o := range mine {
-				placed, err := o.Call(r.log)
-				results <- oracle.Raced{Op: o, Placed: placed, Err: err}
-			}
-		}()
+		go appendAll(r.log, mine, results)
 	}
 	var all []oracle.Raced
 	for range ops {
@@ -282,4 +281,20 @@ func together(r *run) {
 	<-followed
 	r.check("concurrent appends", r.driver.JudgeRace(all))
 	r.boundsThen = r.history.Bounds() // atFailure has the writes of all these appends
+}
+
+// appendAll performs the appends. Only after the last one does it ask for the outcomes of those that waited for nothing.
+func appendAll(l *wal.Log, ops []oracle.Op, results chan<- oracle.Raced) {
+	var all []oracle.Raced
+	for _, o := range ops {
+		placed, err := o.Call(l)
+		all = append(all, oracle.Raced{Op: o, Placed: placed, Err: err})
+	}
+	for _, a := range all {
+		if a.Op.Kind == oracle.AppendAsync && a.Err == nil {
+			a.Op.Kind = oracle.AppendAndWaitWritten
+			a.Err = a.Placed.WaitWritten(context.Background())
+		}
+		results <- a
+	}
 }

@@ -152,12 +152,16 @@ func (w *writer) read() error {
 	return nil
 }
 
-// write does one operation. It waits for three appends of four.
+// write does one operation. Of four appends, two wait for the sync, one for the write, and one for nothing.
 func (w *writer) write() error {
 	w.mu.Lock()
 	p, err := w.step()
 	w.mu.Unlock()
-	if err == nil && p.Last > 0 && rand.IntN(4) > 0 {
+	switch choice := rand.IntN(4); {
+	case err != nil, p.Last == 0, choice == 0:
+	case choice == 1:
+		err = p.WaitWritten(context.Background())
+	default:
 		err = p.Wait(context.Background())
 	}
 	time.Sleep(w.pause)

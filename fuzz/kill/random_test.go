@@ -19,11 +19,11 @@ import (
 
 // mixes are what processes do, by what they are good for.
 var mixes = []struct{ name, ops string }{
-	{"appends", "aaaaaaAAAwdbbm"},
-	{"all of it", "aaaaaaAAwddbbbmmfkxIrsc"},
+	{"appends", "aaaaWWAAAwdbbms"},
+	{"all of it", "aaaaWWAAwddbbbmmfkxIrsc"},
 	{"truncations", "aaAwdbmmffkkxxRI"},
-	{"rotations", "aaaAAdbmrrf"},
-	{"closing", "aaAdbmcck"},
+	{"rotations", "aaWAAdbmrrf"},
+	{"closing", "aWAdbmcck"},
 }
 
 // kills is a directory in which processes are killed, one after the other.

@@ -29,7 +29,7 @@ func (k *worker) do(kind judge.Kind, rnd *rand.Rand) error {
 	}
 	var err error
 	switch kind {
-	case judge.Append, judge.Large:
+	case judge.Append, judge.Large, judge.Written:
 		err = k.call(judge.Op{Kind: kind, N: 1})
 	case judge.Async, judge.Unwaited, judge.Single:
 		err = k.async(kind)

@@ -112,7 +112,7 @@ func (h *history) ended(err error) (a answer, stop bool) {
 
 func (h *history) name() string { return fmt.Sprintf("%s%d", h.names, h.count.Add(1)) }
 
-// appender appends one record after the other.
+// appender appends one record after the other, and syncs some of them.
 func (h *history) appender(client int, rnd *rand.Rand) {
 	for range calls {
 		c := call{verb: callAppend, records: []string{h.name()}}
@@ -125,13 +125,19 @@ func (h *history) appender(client int, rnd *rand.Rand) {
 		if end(a); stop {
 			return
 		}
+		if rnd.IntN(4) == 0 {
+			_, stop = h.ended(h.log.Sync())
+		}
+		if stop {
+			return
+		}
 		for range rnd.IntN(3) {
 			runtime.Gosched()
 		}
 	}
 }
 
-// async appends a few records at once, and waits for them in some order.
+// async appends a few records at once, and waits for the write or the sync of each, in some order.
 func (h *history) async(client int, rnd *rand.Rand) {
 	type ordered struct {
 		wal.Pending
@@ -164,7 +170,11 @@ func (h *history) async(client int, rnd *rand.Rand) {
 			list = append(list, ordered{p, end})
 		}
 		for _, i := range rnd.Perm(len(list)) {
-			a, ended := h.ended(list[i].Wait(context.Background()))
+			wait := list[i].Wait
+			if rnd.IntN(2) == 0 {
+				wait = list[i].WaitWritten
+			}
+			a, ended := h.ended(wait(context.Background()))
 			stop = stop || ended
 			if !a.refused {
 				a.lsn = list[i].First

@@ -19,7 +19,8 @@ func (r *run) step(o op) error {
 	r.lostAsync = false
 	switch o.kind {
 	case opAppend:
-		return r.append(oracle.Append, 1+o.a%6, o.b)
+		kinds := []oracle.Kind{oracle.Append, oracle.Append, oracle.Append, oracle.AppendAndWaitWritten, oracle.AppendAndWait, oracle.AppendAndSync}
+		return r.append(kinds[int(o.a/6)%len(kinds)], 1+o.a%6, o.b)
 	case opAsync:
 		return r.append(oracle.AppendAsync, 1+o.a%12, o.b)
 	case opBatch:

@@ -38,6 +38,7 @@ const (
 	Async      Kind = 'A' // AppendAsync or AppendAt, and Wait
 	Unwaited   Kind = 'd' // AppendAsync, and no Wait
 	Single     Kind = 'w' // AppendAsync, and WaitDurable
+	Written    Kind = 'W' // AppendAsync, and WaitWritten
 	Batch      Kind = 'b'
 	AsyncBatch Kind = 'q' // AppendBatchAsync
 	Bulk       Kind = 'B' // a batch that takes several writes
@@ -65,7 +66,7 @@ func (k Kind) setsMeta() bool      { return k == MetaBatch || k == Replace || k 
 // durableUnder reports whether an operation that has succeeded under the policy is durable.
 func (k Kind) durableUnder(policy wal.SyncPolicy) bool {
 	switch k {
-	case Append, Large, Batch, Bulk, MetaBatch:
+	case Append, Large, Written, Batch, Bulk, MetaBatch:
 		return policy == wal.SyncAlways
 	case Open:
 		return false
@@ -117,13 +118,16 @@ func (o Op) Do(l *wal.Log) (wal.LSN, error) {
 	if err != nil {
 		return 0, err
 	}
+	if o.Kind == Written {
+		return p.First, p.WaitWritten(context.Background())
+	}
 	return p.First, p.Wait(context.Background())
 }
 
 // Start calls the log for an asynchronous append, and does not wait.
 func (o Op) Start(l *wal.Log) (wal.Pending, error) {
 	switch o.Kind {
-	case Async, Unwaited, Single:
+	case Async, Unwaited, Single, Written:
 		if o.At != 0 {
 			return l.AppendAt(o.At, o.Record(0))
 		}

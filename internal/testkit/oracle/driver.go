@@ -125,14 +125,11 @@ func (d *Driver) judge(n int, o Op, p wal.Pending, err error) (Result, error) {
 	if err := d.checkLSNs(o, p, before); err != nil {
 		return result, err
 	}
-	promise := durable
-	switch o.Kind.definition().returns {
-	case whenAccepted:
+	promise := o.Kind.promise(d.opts.Sync)
+	if promise == open {
 		d.pending = append(d.pending, pending{p, n, rewindOf(o, before)})
 		d.highest = max(d.highest, p.Last)
 		return result, nil
-	case byPolicy:
-		promise = promiseOf(d.opts.Sync)
 	}
 	d.rewindReaders(rewindOf(o, before))
 	return result, d.history.end(n, promise, nil)
@@ -223,19 +220,33 @@ type Raced struct {
 	Err    error
 }
 
-// JudgeRace adds concurrent appends to the history, once all have returned. The LSNs give the order of
-// the successful ones. The others may follow in any order.
+// JudgeRace adds concurrent appends to the history, once all have returned. The LSNs give the order of the successful
+// ones, and of those with an unknown outcome that follow them without a gap. The others may follow in any order.
+//
+// Under a relaxed policy, an append whose sync has failed may come before one that has only waited for the write.
 func (d *Driver) JudgeRace(appends []Raced) error {
-	rank := func(a Raced) wal.LSN {
-		if a.Err != nil {
-			return ^wal.LSN(0)
+	byLSN := func(a, b Raced) int { return cmp.Compare(a.Placed.First, b.Placed.First) }
+	appends = slices.SortedStableFunc(slices.Values(appends), byLSN)
+	numbers := make([]int, len(appends)) // 0: its place is not known
+	for i, a := range appends {
+		switch {
+		case a.Err == nil:
+			n := d.history.begin(step{op: a.Op, raced: true})
+			if _, err := d.judge(n, a.Op, a.Placed, nil); err != nil {
+				return err
+			}
+		case outcomeOf(a.Err) == open && a.Placed.First == d.history.Now().Last()+1:
+			numbers[i] = d.history.Begin(a.Op)
 		}
-		return a.Placed.First
 	}
-	byRank := func(a, b Raced) int { return cmp.Compare(rank(a), rank(b)) }
-	for _, a := range slices.SortedStableFunc(slices.Values(appends), byRank) {
-		n := d.history.begin(step{op: a.Op, raced: true})
-		if _, err := d.judge(n, a.Op, a.Placed, a.Err); err != nil {
+	for i, a := range appends {
+		if a.Err == nil {
+			continue
+		}
+		if numbers[i] == 0 {
+			numbers[i] = d.history.begin(step{op: a.Op, raced: true})
+		}
+		if _, err := d.fail(numbers[i], a.Op, a.Err); err != nil {
 			return err
 		}
 	}
@@ -284,13 +295,13 @@ func (d *Driver) Observe() error {
 }
 
 // CheckVisible reads the log. Readers must see every acknowledged operation. Unless an append is pending, or
-// another kind of operation has an unknown outcome, they must see nothing else.
+// an operation that readers may see has an unknown outcome, they must see nothing else.
 func (d *Driver) CheckVisible() error {
 	v, err := Look(d.log)
 	if err != nil {
 		return err
 	}
-	if len(d.pending) == 0 && d.history.onlyAppendsAreUnsure() {
+	if len(d.pending) == 0 && d.history.onlyHiddenAreUnsure(d.opts.Sync) {
 		return Only(d.history.Promised()).Check(v)
 	}
 	return d.history.Bounds().AfterKill().Check(v)

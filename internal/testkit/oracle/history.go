@@ -154,6 +154,14 @@ func (h *History) Durable(n int) { h.promise(n, durable) }
 // Handed is like Durable, for the end of the process.
 func (h *History) Handed(n int) { h.promise(n, handed) }
 
+// Returned notes what the success of the call of operation n promises under that policy.
+func (h *History) Returned(n int, policy wal.SyncPolicy) {
+	h.mu.Lock()
+	kind := h.steps[n].op.Kind
+	h.mu.Unlock()
+	h.promise(n, kind.promise(policy))
+}
+
 func (h *History) promise(n int, promise outcome) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -274,10 +282,12 @@ func (h *History) Settled() int {
 	return h.countUntil(func(s step) bool { return s.outcome == open })
 }
 
-// onlyAppendsAreUnsure reports whether all other operations have a certain outcome for readers.
-func (h *History) onlyAppendsAreUnsure() bool {
+// onlyHiddenAreUnsure reports whether readers see no operation whose outcome is unknown. They do not see a failed append,
+// unless it has waited for more than the policy does.
+func (h *History) onlyHiddenAreUnsure(policy wal.SyncPolicy) bool {
 	return h.Newest() == h.countUntil(func(s step) bool {
-		return (s.outcome == open || s.outcome == doubtful) && !s.op.isAppend()
+		hidden := s.op.isAppend() && s.op.Kind.promise(policy) <= promiseOf(policy)
+		return (s.outcome == open || s.outcome == doubtful || s.outcome == unordered) && !hidden
 	})
 }
 

@@ -29,6 +29,16 @@ const (
 	Reclaim          Kind = "Reclaim"
 )
 
+// These kinds append one record, and choose how long they wait for it.
+const (
+	AppendAndWaitWritten Kind = "AppendAndWaitWritten"
+	AppendAndWait        Kind = "AppendAndWait"
+	AppendAndSync        Kind = "AppendAndSync"
+)
+
+// MixedWaits has a kind for each way to wait for a record, and one that waits for nothing.
+var MixedWaits = []Kind{Append, AppendAndWait, AppendAndWaitWritten, AppendAndSync, AppendAsync}
+
 // definition is all that the tests know of a kind.
 type definition struct {
 	kind    Kind
@@ -45,6 +55,7 @@ const (
 	whenDurable  returns = iota // with all earlier operations
 	byPolicy                    // an append: when durable under SyncAlways, otherwise when the operating system has it
 	whenAccepted                // an append: its Pending has the outcome
+	whenSynced                  // an append: when durable, under any policy
 )
 
 var definitions = []definition{
@@ -84,6 +95,34 @@ var definitions = []definition{
 	{kind: Reclaim, call: func(l *wal.Log, _ Op) (wal.Pending, error) {
 		return wal.Pending{}, l.Reclaim(context.Background())
 	}},
+	{kind: AppendAndWaitWritten, returns: byPolicy, draw: drawRecord, call: appendAnd(wal.Pending.WaitWritten)},
+	{kind: AppendAndWait, returns: whenSynced, draw: drawRecord, call: appendAnd(wal.Pending.Wait)},
+	{kind: AppendAndSync, returns: whenSynced, draw: drawRecord, call: appendAndSync},
+}
+
+// appendAnd returns a call that appends a record and waits. A caller never leads if its context can end. Half of them have such
+// a context: those with an odd LSN.
+func appendAnd(wait func(wal.Pending, context.Context) error) func(*wal.Log, Op) (wal.Pending, error) {
+	return func(l *wal.Log, o Op) (wal.Pending, error) {
+		p, err := l.AppendAsync([]byte(o.Data[0]))
+		if err != nil {
+			return p, err
+		}
+		if p.First%2 == 0 {
+			return p, wait(p, context.Background())
+		}
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		return p, wait(p, ctx)
+	}
+}
+
+func appendAndSync(l *wal.Log, o Op) (wal.Pending, error) {
+	p, err := appendAnd(wal.Pending.WaitWritten)(l, o)
+	if err != nil || l.Sync() == nil {
+		return p, err
+	}
+	return p, p.Wait(context.Background()) // the error of Sync may be that of another append
 }
 
 func appendBatch(l *wal.Log, o Op) (wal.Pending, error) { return o.placed(l.AppendBatch(o.batch())) }
@@ -104,6 +143,17 @@ func (k Kind) definition() definition {
 		}
 	}
 	return definition{}
+}
+
+// promise returns the outcome of an operation whose call has succeeded under that policy.
+func (k Kind) promise(policy wal.SyncPolicy) outcome {
+	switch k.definition().returns {
+	case whenAccepted:
+		return open
+	case byPolicy:
+		return promiseOf(policy)
+	}
+	return durable
 }
 
 // Draw returns an operation of that kind which a log with the contents v accepts. A kind that the
