@@ -164,6 +164,19 @@ func TestReclaimSurvivesEveryCrash(t *testing.T) {
 	require.GreaterOrEqual(t, e.checker.Images(), 20)
 }
 
+func TestTruncateSavedSurvivesEveryCrash(t *testing.T) {
+	seedRandom(t, 1)
+	e := newEnumeration(scale.Pick(t, 2, 4, 12, 100))
+	for i, s := range SavedScripts() {
+		if i%scale.Pick(t, 21, 7, 3, 1) == 0 {
+			e.run(t, s)
+		}
+	}
+	e.check(t)
+	e.report(t)
+	e.reaches(t, "@G")
+}
+
 // TestLargeRecordsSurviveEveryCrash is about records that are larger than a segment.
 func TestLargeRecordsSurviveEveryCrash(t *testing.T) {
 	seedRandom(t, 1)

@@ -3,6 +3,7 @@ package fuzz
 import (
 	"iter"
 	"math/rand/v2"
+	"slices"
 	"strings"
 
 	"github.com/tidemark/tidemark/internal/testkit/oracle"
@@ -158,6 +159,25 @@ func ReclaimScripts() []Script {
 				Drawn:   []oracle.Kind{oracle.Reclaim},
 				From:    len(beginning+before) + 1,
 				Options: o,
+			})
+		}
+	}
+	return g.list
+}
+
+// SavedScripts returns scripts in which TruncateSaved meets segments that are not synced. Each has a full one before its
+// other operations, and another operation after the truncation.
+func SavedScripts() []Script {
+	var g generator
+	for i, before := range []string{"AAA", "yAAA", "mAAAx", "AAAw", "kAAAAAA", "AAAtAAA", "SAAA", "rAAA", "AAAAAA?AAA", "qAAAAAA", "cAAAAAA"} {
+		for j, then := range "akpBfcD?" {
+			ops := "AAAAAA" + before + string(Draw) + string(then)
+			g.add(Script{
+				Ops:     ops,
+				Drawn:   slices.Repeat([]oracle.Kind{oracle.TruncateSaved}, strings.Count(ops, string(Draw))),
+				From:    len(ops) - 1,
+				Options: wal.Options{Sync: wal.SyncNone, KeepReady: (i+j)%4 == 3},
+				Seed:    uint64(len(g.list)),
 			})
 		}
 	}

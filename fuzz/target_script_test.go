@@ -130,7 +130,7 @@ func (s *opScript) do(o oracle.Op) {
 	s.say("%v", o)
 	result, err := s.driver.Do(o)
 	require.NoError(s, err)
-	truncates := o.Kind == oracle.TruncateFront || o.Kind == oracle.TruncateBack || o.Kind == oracle.Reset
+	truncates := o.TruncatesFront() || o.Kind == oracle.TruncateBack || o.Kind == oracle.Reset
 	if truncates && !result.Refused {
 		require.NoError(s, s.history.Seen(s.log, s.opts.Sync), "when the truncation returns")
 	}

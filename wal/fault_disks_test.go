@@ -65,6 +65,7 @@ type faultyDisk struct {
 	hit    hit
 	second bool     // fault.then has hit too
 	begun  []string // the segments that were written to; the last one is active
+	sealed []string // those of them that were written to after the next one
 
 	mu       sync.Mutex
 	mostOpen int // descriptors that there are; 0: any number
@@ -84,6 +85,7 @@ type hit struct {
 	number int
 	phase  phase
 	active string // the name of the active segment then
+	waits  bool   // the file is an ended segment whose seal has not begun
 }
 
 // phase is how far a run is.
@@ -126,7 +128,8 @@ func (d *faultyDisk) decide(c vfs.Call) (memfs.Fault, bool) {
 	d.counts = append(d.counts, counted{c, d.phase})
 	switch {
 	case d.failsFirst(c, number):
-		d.hit = hit{Call: c, ok: true, number: number, phase: d.phase, active: active}
+		waits := slices.Contains(d.begun, c.Name) && c.Name != active && !slices.Contains(d.sealed, c.Name)
+		d.hit = hit{Call: c, ok: true, number: number, phase: d.phase, active: active, waits: waits}
 	case d.failsSecond(c, number):
 		d.second = true
 		return memfs.Fault{Err: d.fault.then}, true
@@ -169,6 +172,9 @@ func (d *faultyDisk) activeAt(c vfs.Call) string {
 	active := ""
 	if len(d.begun) > 0 {
 		active = d.begun[len(d.begun)-1]
+	}
+	if c.Op == vfs.WriteAt && c.Name != active {
+		d.sealed = append(d.sealed, c.Name)
 	}
 	if c.Op == vfs.Remove {
 		d.begun = slices.DeleteFunc(d.begun, func(name string) bool { return name == c.Name })

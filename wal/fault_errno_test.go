@@ -211,6 +211,7 @@ const (
 //	                         ends the log as soon as the file is needed
 //	all others: no space, or not ready, until it succeeds; or no call reports it
 //
+// In a relaxed log, the sync of an ended segment before its seal counts as one of the active segment.
 // A sync that a Pool makes on its own counts once the log syncs that file, and gets the error.
 func (h hit) verdict(err syscall.Errno) verdict {
 	active := h.Name == h.active
@@ -225,7 +226,7 @@ func (h hit) verdict(err syscall.Errno) verdict {
 		}
 	case vfs.Sync:
 		switch {
-		case active, front:
+		case active, front, h.waits:
 			return mustEnd
 		case strings.HasSuffix(h.Name, ".tmp"):
 			return mayEnd

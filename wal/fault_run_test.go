@@ -97,7 +97,7 @@ func (r *run) excuse(o oracle.Op, err error) error {
 		return nil
 	}
 	r.noSpace = r.noSpace || errors.Is(err, wal.ErrNoSpace)
-	if o.Kind == oracle.TruncateFront && r.fault.part == after && wal.IsAny(err, wal.ErrNoSpace, wal.ErrNotReady) {
+	if o.TruncatesFront() && r.fault.part == after && wal.IsAny(err, wal.ErrNoSpace, wal.ErrNotReady) {
 		r.history.Doubt() // a write in place found no space, and is there all the same
 	} else if why := r.untrue(o, err); why != "" {
 		return fmt.Errorf("%w: %s", err, why)
@@ -261,6 +261,9 @@ func (r *run) truncateBack(n int) { r.do(oracle.TruncateBack.To(r.lastWithout(n)
 func (r *run) truncateFront(n int) {
 	r.do(oracle.TruncateFront.To(min(r.log.FirstLSN()+wal.LSN(n), r.log.LastLSN()+1)))
 }
+
+// truncateSaved asks to drop all records except the newest.
+func (r *run) truncateSaved() { r.do(oracle.TruncateSaved.To(max(r.log.FirstLSN(), r.log.LastLSN()))) }
 
 func (r *run) reset(next wal.LSN) { r.do(oracle.Reset.To(next)) }
 

@@ -84,11 +84,13 @@ var workloads = []workload{
 	}},
 	{"unsynced", logOf(2), wal.Options{Sync: wal.SyncNone}, func(r *run) {
 		together(r)
-		for range 3 {
-			r.append(2500)
-			r.rest()
+		for _, truncate := range []func(){r.truncateSaved, func() { r.truncateFront(100) }} {
+			for range 2 {
+				r.append(2500)
+				r.rest()
+			}
+			truncate() // it drops a segment that is not synced
 		}
-		r.truncateFront(100) // it drops segments that are not synced
 		r.append(10)
 		r.truncateBack(1)
 		r.async(10)

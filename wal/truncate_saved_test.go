@@ -3,6 +3,8 @@ package wal
 import (
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -71,6 +73,48 @@ func TestTruncateFrontMakesTheRecordsThatStayDurable(t *testing.T) {
 	first := l.Segments()[2].First + 1
 	l.truncateFront(first)
 	l.crashed().is(first, l.LastLSN())
+}
+
+// The truncation first begins a segment, so that the active one can go unsynced.
+func TestPowerLossWhileALargeActiveSegmentIsDropped(t *testing.T) {
+	for _, truncate := range []func(*Log, LSN) error{(*Log).TruncateFront, (*Log).TruncateSaved} {
+		synctest.Test(t, func(t *testing.T) {
+			disk := memfs.NewCrash(4096)
+			fsys, moments := moment(disk, on(vfs.Sync, vfs.Remove))
+			l := open(t, Options{FS: fsys, Sync: SyncNone, FirstSegmentSize: 1 << 20}).fill(1)
+			l.setMeta("stays")
+			require.NoError(t, l.Sync())
+			l.append(strings.Repeat("x", 600<<10)).settle()
+			before, _ := moments.taken()
+			require.NoError(t, truncate(l.Log, 3))
+			l.settle()
+			calls, states := moments.taken()
+			require.False(t, slices.ContainsFunc(calls[len(before):], onFile(vfs.Sync, segment1)), "the dropped record was synced")
+			for _, state := range states[len(before):] {
+				k := l.on(worst(state))
+				require.Contains(t, [][2]LSN{{1, 1}, {3, 2}}, [2]LSN{k.FirstLSN(), k.LastLSN()})
+				require.Equal(t, "stays", string(k.Meta()))
+			}
+			l.on(worst(disk.State())).is(3, 2)
+		})
+	}
+}
+
+// Their records stay in the log, and count as durable from then on.
+func TestFailedTruncationSyncsTheSegmentsThatItWouldHaveDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := memfs.NewCrash(512)
+		faulty := memfs.NewFaulty(disk)
+		l := open(t, Options{FS: faulty, Sync: SyncNone, SegmentSize: small}).fillSegments(3)
+		l.settle()
+		faulty.Set(memfs.Fault{Match: onFile(vfs.Stat, filepath.Join("log", "FRONT")), Err: syscall.EIO})
+		require.ErrorIs(t, l.TruncateFront(l.LastLSN()), ErrNotReady)
+		require.NoError(t, l.Sync())
+		o := Options{FS: worst(disk.State()), ExpectLSN: l.LastLSN()}
+		k, err := Open("log", &o)
+		require.NoError(t, err, "a power loss has taken records after a Sync")
+		require.NoError(t, k.Close())
+	})
 }
 
 func TestTruncateSavedIsExactIfThatCostsNoSync(t *testing.T) {

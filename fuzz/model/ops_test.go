@@ -34,7 +34,8 @@ func (r *run) step(o op) error {
 	case opRotate:
 		return r.doAlone(func(View) oracle.Op { return oracle.Op{Kind: oracle.Rotate} })
 	case opFront:
-		return r.doAlone(func(v View) oracle.Op { return oracle.TruncateFront.To(near(v, o.a)) })
+		kind := []oracle.Kind{oracle.TruncateFront, oracle.TruncateSaved}[o.b%2]
+		return r.doAlone(func(v View) oracle.Op { return kind.To(near(v, o.a)) })
 	case opBack:
 		return r.doAlone(func(v View) oracle.Op { return oracle.TruncateBack.To(backTo(v, o.a)) })
 	case opReset:

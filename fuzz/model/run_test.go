@@ -276,7 +276,7 @@ func (r *run) see() error {
 // excuse accepts the errors that a failing or a full disk explains.
 func (r *run) excuse(o oracle.Op, err error) error {
 	broken := r.process.broken()
-	isFront := o.Kind == oracle.TruncateFront
+	isFront := o.TruncatesFront()
 	switch {
 	case errors.Is(err, wal.ErrUnknownOutcome) && broken:
 		r.hits["outcomes unknown"]++

@@ -44,6 +44,7 @@ func (h *History) AfterLie(settled int) Allowed {
 	steps := slices.Clone(h.steps)
 	for n := settled + 1; n < len(steps); n++ {
 		steps[n].outcome = min(steps[n].outcome, open)
+		steps[n].sparing = min(steps[n].sparing, sparesAny)
 	}
 	views := boundsOf(steps).views
 
@@ -66,6 +67,7 @@ func boundsOf(steps []step) Bounds {
 	var beside branches
 	newestDurable := newest(steps, durable)
 	newestHanded := newest(steps, handed)
+	spared := sparingSteps(steps)
 	for n := range steps {
 		s := &steps[n]
 		if n > 0 {
@@ -80,9 +82,10 @@ func boundsOf(steps []step) Bounds {
 		if s.digest == 0 {
 			s.digest = s.view.Digest()
 		}
-		b.views = append(b.views, Candidate{s.view, s.digest})
-		b.views.add(beside.doubtful...)
-		b.views.add(beside.uncleared...)
+		views := Allowed{{s.view, s.digest}}
+		views.add(beside.doubtful...)
+		views.add(beside.uncleared...)
+		b.views = append(b.views, views.afterSparing(n, steps, spared)...)
 	}
 	b.views.addInAnyOrder(steps[len(steps)-1].view, beside.raced)
 	return b

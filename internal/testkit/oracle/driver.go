@@ -84,7 +84,7 @@ func (d *Driver) Do(o Op) (Result, error) {
 		_, err := o.Call(d.log)
 		return d.judgeRefusal(o, err, want)
 	}
-	n := d.history.Begin(d.limitByHolds(o))
+	n := d.history.begin(step{op: d.limitByHolds(o), sparing: sparingOf(o.Kind, d.opts.Sync)})
 	p, err := o.Call(d.log)
 	return d.judge(n, o, p, err)
 }
@@ -124,6 +124,10 @@ func (d *Driver) judge(n int, o Op, p wal.Pending, err error) (Result, error) {
 	}
 	if err := d.checkLSNs(o, p, before); err != nil {
 		return result, err
+	}
+	if sparingOf(o.Kind, d.opts.Sync) != sparesNot {
+		wrong := d.history.endSaved(n, d.log.FirstLSN())
+		return result, cmp.Or(wrong, d.history.end(n, handed, nil))
 	}
 	promise := o.Kind.promise(d.opts.Sync)
 	if promise == open {

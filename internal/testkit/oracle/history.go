@@ -54,6 +54,7 @@ type step struct {
 	raced    bool // it ran beside other appends
 
 	outcome outcome
+	sparing sparing
 	err     error
 	view    View   // of the line, after this step
 	digest  uint64 // of view; 0: not computed yet

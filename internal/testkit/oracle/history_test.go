@@ -60,6 +60,17 @@ func TestLieVoidsOnlyLaterPromises(t *testing.T) {
 	require.Equal(t, "()(a)(ab)(b)", words(h.AfterLie(1)))
 }
 
+func TestTruncateSavedIsDurableWithoutTheAppendsBeforeIt(t *testing.T) {
+	h := historyOf(t, handed, handed, handed)
+	n := h.begin(step{op: TruncateSaved.To(3), sparing: sparesAny})
+	require.Equal(t, "(abc)(bc)(c)", words(h.Bounds().AfterKill()))
+	require.Error(t, h.endSaved(n, 4))
+	require.NoError(t, h.endSaved(n, 2))
+	require.NoError(t, h.end(n, handed, nil))
+	require.Equal(t, "()(b)(bc)", words(h.Bounds().AfterPowerLoss()))
+	require.Equal(t, "(bc)", words(h.Bounds().AfterKill()))
+}
+
 func TestNoAppendSurvivesAnEarlierLoss(t *testing.T) {
 	h := historyOf(t, open, open)
 	require.NoError(t, h.end(1, lost, wal.ErrNoSpace))

@@ -25,6 +25,7 @@ const (
 	Rotate           Kind = "Rotate"
 	TruncateBack     Kind = "TruncateBack"
 	TruncateFront    Kind = "TruncateFront"
+	TruncateSaved    Kind = "TruncateSaved"
 	Reset            Kind = "Reset"
 	Reclaim          Kind = "Reclaim"
 )
@@ -98,6 +99,9 @@ var definitions = []definition{
 	{kind: AppendAndWaitWritten, returns: byPolicy, draw: drawRecord, call: appendAnd(wal.Pending.WaitWritten)},
 	{kind: AppendAndWait, returns: whenSynced, draw: drawRecord, call: appendAnd(wal.Pending.Wait)},
 	{kind: AppendAndSync, returns: whenSynced, draw: drawRecord, call: appendAndSync},
+	{kind: TruncateSaved, drops: front, draw: drawFront, call: func(l *wal.Log, o Op) (wal.Pending, error) { // see saved.go
+		return wal.Pending{}, l.TruncateSaved(o.LSN)
+	}},
 }
 
 // appendAnd returns a call that appends a record and waits. A caller never leads if its context can end. Half of them have such

@@ -95,6 +95,9 @@ func (o Op) TruncatesAtRecord() bool {
 	return drops == front || drops == back
 }
 
+// TruncatesFront reports whether o drops records at the front.
+func (o Op) TruncatesFront() bool { return o.Kind.definition().drops == front }
+
 func (o Op) isAppend() bool { return o.Kind.definition().returns != whenDurable }
 
 func (o Op) writesGroup() bool {
