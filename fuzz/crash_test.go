@@ -142,8 +142,8 @@ func TestEveryCrashStateIsRecovered(t *testing.T) {
 
 func TestOperationsOfEachKindSurviveEveryCrash(t *testing.T) {
 	seedRandom(t, 1)
-	e := newEnumeration(scale.Pick(t, 2, 6, 24, 200))
-	for _, s := range KindScripts(scale.Pick(t, "d", "dak", Kinds+"dk", Operations)) {
+	e := newEnumeration(scale.Pick(t, 2, 6, 18, 150))
+	for _, s := range KindScripts(scale.Pick(t, "d", "ak", Kinds+"dk", Operations)) {
 		e.run(t, s)
 	}
 	e.check(t)

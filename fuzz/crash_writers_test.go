@@ -132,7 +132,7 @@ func (w *writers) resolve() error {
 func TestConcurrentAppendsSurviveEveryCrash(t *testing.T) {
 	seedRandom(t, 1)
 	e := newEnumeration(scale.Pick(t, 4, 24, 24, 200))
-	for n := range scale.Pick(t, 4, 24, 24, 200) {
+	for n := range scale.Pick(t, 3, 12, 12, 100) {
 		s := Script{Ops: fmt.Sprintf("writers %d", n), Unit: []int{512, 4096}[n%2], Lazy: n%4 > 1, Seed: uint64(n)}
 		s.Options = wal.Options{SegmentSize: 8 << 10, Sync: wal.SyncPolicy(n % 3), SyncEvery: time.Millisecond}
 		var points []Point

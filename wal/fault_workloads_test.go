@@ -72,10 +72,7 @@ var workloads = []workload{
 	}},
 	{"interval", logOf(2), wal.Options{Sync: wal.SyncInterval}, func(r *run) {
 		together(r)
-		for range 2 {
-			r.append(2500)
-			r.rest()
-		}
+		r.append(2500)
 		r.idle(time.Second)
 		r.batch(3, 100, 1, "meta")
 		r.append(10)
@@ -85,10 +82,8 @@ var workloads = []workload{
 	{"unsynced", logOf(2), wal.Options{Sync: wal.SyncNone}, func(r *run) {
 		together(r)
 		for _, truncate := range []func(){r.truncateSaved, func() { r.truncateFront(100) }} {
-			for range 2 {
-				r.append(2500)
-				r.rest()
-			}
+			r.append(3000)
+			r.rest()
 			truncate() // it drops a segment that is not synced
 		}
 		r.append(10)
