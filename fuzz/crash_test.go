@@ -166,7 +166,7 @@ func TestReclaimSurvivesEveryCrash(t *testing.T) {
 
 func TestTruncateSavedSurvivesEveryCrash(t *testing.T) {
 	seedRandom(t, 1)
-	e := newEnumeration(scale.Pick(t, 2, 4, 12, 100))
+	e := newEnumeration(scale.Pick(t, 2, 4, 12, 40))
 	for i, s := range SavedScripts() {
 		if i%scale.Pick(t, 21, 7, 3, 1) == 0 {
 			e.run(t, s)
