@@ -81,6 +81,13 @@ func (f flawed) Rename(from, to string) error {
 	return errors.Join(err, f.Remove(from))
 }
 
+func (f flawed) ReadDir(dir string) ([]fs.DirEntry, error) {
+	if info, err := f.Disk.Stat(dir); err == nil && !info.IsDir() && f.flaw == "lists a file" {
+		return nil, nil
+	}
+	return f.Disk.ReadDir(dir)
+}
+
 func (f flawed) FreeSpace(dir string) (int64, error) {
 	if f.flaw == "reports no free space as 0" {
 		return 0, nil
@@ -107,6 +114,9 @@ type flawedFile struct {
 func (f flawedFile) WriteAt(p []byte, off int64) (int, error) {
 	if f.on.flaw == "only appends" {
 		return f.Write(p)
+	}
+	if len(p) == 0 && f.on.flaw == "grows by an empty write" {
+		return 0, f.Truncate(off)
 	}
 	return f.File.WriteAt(p, off)
 }
@@ -147,6 +157,8 @@ func TestCheckFSNamesTheRuleThatAFileSystemBreaks(t *testing.T) {
 		"only appends":               "WriteAt copies its bytes to any offset",
 		"hides the end":              "io.EOF only at the end",
 		"grows no file":              "Truncate grows a file with zeros",
+		"lists a file":               "ReadDir of a file: no error",
+		"grows by an empty write":    "after a WriteAt of no bytes",
 	}
 	if runtime.GOOS != "windows" { // there the log syncs no such file
 		rules["syncs only writers"] = "allows Sync"

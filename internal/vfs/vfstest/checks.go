@@ -38,7 +38,7 @@ func directories(s *suite) {
 	_, err := s.fs.List(s.path("no"))
 	s.is(err, fs.ErrNotExist)
 	_, err = s.fs.List(s.path("a"))
-	s.fails(err)
+	s.fails(err, "ReadDir of a file")
 	s.ok(s.fs.SyncDir(s.dir))
 	s.is(s.fs.SyncDir(s.path("no")), fs.ErrNotExist)
 }
@@ -71,7 +71,7 @@ func create(s *suite) {
 		s.is(err, fs.ErrNotExist)
 	}
 	_, err = s.fs.Open(s.dir, vfs.ReadWrite)
-	s.fails(err)
+	s.fails(err, "OpenFile of a directory with O_RDWR")
 }
 
 func stat(s *suite) {
@@ -129,15 +129,18 @@ func readWrite(s *suite) {
 	read(10, "", io.EOF)
 	read(1<<40, "", io.EOF)
 	s.write(f, "", 1000)
+	info, err := f.Stat()
+	s.ok(err)
+	s.that(info.Size == 10, "size %d after a WriteAt of no bytes at offset 1000, want 10 as before", info.Size)
 	s.write(f, "ab", 4)
 	s.write(f, "xyz", 9)
 	s.holds(f, "0123ab678xyz")
 	n, err := f.ReadAt(nil, 1)
 	s.that(n == 0 && err == nil, "ReadAt of nothing: %d, %v", n, err)
 	_, err = f.ReadAt(p, -1)
-	s.fails(err)
+	s.fails(err, "ReadAt at offset -1")
 	_, err = f.WriteAt(p, -1)
-	s.fails(err)
+	s.fails(err, "WriteAt at offset -1")
 
 	const far = 100_000
 	s.write(f, "end", far)
@@ -197,7 +200,7 @@ func truncate(s *suite) {
 	s.holds(f, "")
 	s.ok(f.Truncate(3))
 	s.holds(f, "\x00\x00\x00")
-	s.fails(f.Truncate(-1))
+	s.fails(f.Truncate(-1), "Truncate to size -1")
 	s.holds(f, "\x00\x00\x00")
 	s.ok(f.Close())
 }
@@ -206,9 +209,9 @@ func readOnly(s *suite) {
 	s.ok(s.create("f", "abc").Close())
 	f := s.open("f", vfs.ReadOnly)
 	_, err := f.WriteAt([]byte("x"), 0)
-	s.fails(err)
-	s.fails(f.Truncate(1))
-	s.fails(f.Allocate(100))
+	s.fails(err, "WriteAt with O_RDONLY")
+	s.fails(f.Truncate(1), "Truncate with O_RDONLY")
+	s.fails(f.Allocate(100), "Truncate to a larger size with O_RDONLY")
 	if runtime.GOOS != "windows" {
 		s.ok(f.Sync())
 	}
@@ -233,7 +236,7 @@ func rename(s *suite) {
 	s.is(s.fs.Rename(s.path("b"), s.path("no/b")), fs.ErrNotExist)
 	s.ok(s.fs.Rename(s.path("b"), s.path("b")))
 	s.ok(s.fs.Mkdir(s.path("d")))
-	s.fails(s.fs.Rename(s.path("b"), s.path("d")))
+	s.fails(s.fs.Rename(s.path("b"), s.path("d")), "Rename of a file onto a directory")
 	s.lists(s.dir, "b", "d")
 }
 
@@ -292,11 +295,11 @@ func remove(s *suite) {
 func renameDir(s *suite) {
 	s.ok(s.fs.Mkdir(s.path("d")))
 	s.ok(s.create("d/a", "A").Close())
-	s.fails(s.fs.Remove(s.path("d")))
+	s.fails(s.fs.Remove(s.path("d")), "Remove of a directory with a file")
 	s.has("d/a", "A")
 	s.ok(s.fs.Mkdir(s.path("taken")))
 	s.ok(s.create("taken/x", "").Close())
-	s.fails(s.fs.Rename(s.path("d"), s.path("taken")))
+	s.fails(s.fs.Rename(s.path("d"), s.path("taken")), "Rename onto a directory with a file")
 	s.ok(s.fs.Rename(s.path("d"), s.path("e")))
 	s.has("e/a", "A")
 	s.lists(s.dir, "e", "taken")
@@ -365,7 +368,7 @@ func closed(s *suite) {
 	_, err = f.Stat()
 	for _, err := range []error{err, f.Allocate(100)} {
 		if runtime.GOOS == "windows" && s.uncounted { // there Stat of a closed *os.File has another error
-			s.fails(err)
+			s.fails(err, "Stat of a closed file")
 		} else {
 			s.is(err, fs.ErrClosed)
 		}

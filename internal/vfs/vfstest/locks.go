@@ -1,6 +1,7 @@
 package vfstest
 
 import (
+	"errors"
 	"io/fs"
 	"runtime"
 
@@ -25,7 +26,8 @@ func lock(s *suite) {
 	_, err = s.fs.Lock(s.path("d/LOCK"))
 	s.is(err, vfs.ErrLocked)
 	s.ok(other.Close())
-	s.is(other.Close(), fs.ErrClosed)
+	err = other.Close()
+	s.that(errors.Is(err, fs.ErrClosed), "second Close of a lock: error %v, want fs.ErrClosed", err)
 	s.ok(l.Close())
 
 	s.ok(s.create("file", "content").Close())

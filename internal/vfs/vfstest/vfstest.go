@@ -131,10 +131,10 @@ func (s *suite) is(err, target error) {
 	}
 }
 
-// fails wants any error.
-func (s *suite) fails(err error) {
+// fails wants any error of the call that is described.
+func (s *suite) fails(err error, call string) {
 	if err == nil {
-		failf("no error, want one")
+		failf("%s: no error, want one", call)
 	}
 }
 
