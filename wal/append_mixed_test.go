@@ -173,6 +173,23 @@ func TestConcurrentSyncsAreProved(t *testing.T) {
 	}
 }
 
+func TestRotateOfARelaxedLogDoesNotWaitForZeros(t *testing.T) {
+	disk := memfs.NewMem()
+	disk.UseZeros()
+	bubble(t, Options{FS: disk, Sync: SyncNone, SegmentSize: 4 << 20, firstSegment: 4 << 20}, func(t *testing.T, l *testLog) {
+		require.NoError(t, l.async("the log learns that callers wait").Wait(ctx))
+		require.NoError(t, l.Rotate())
+		for l.Stats().Bytes < 2<<20+8<<10 { // from half of the segment on, the log fills the next one with zeros
+			require.NoError(t, second(appendAndWait(l.Log, make([]byte, 8<<10))))
+		}
+		synctest.Wait()
+		require.False(t, l.nextIsReady())
+		began := time.Now()
+		require.NoError(t, l.Rotate())
+		require.Equal(t, began, time.Now())
+	})
+}
+
 func TestRelaxedLogWritesZerosOnlyWhileCallersWait(t *testing.T) {
 	for _, policy := range relaxedPolicies {
 		synctest.Test(t, func(t *testing.T) {

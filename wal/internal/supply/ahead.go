@@ -104,6 +104,7 @@ func (s *Supply) MakeAhead(w *segment.Writer) {
 // MakeNow makes the next segment, if it is not ready, and waits for it. If that fails, the leader
 // that needs the segment tries again and gets the error. Callers need not have the lead.
 func (s *Supply) MakeNow() {
+	s.hurryUp()
 	s.mu.Lock()
 	for s.mu.preparing {
 		s.idle.Wait()
