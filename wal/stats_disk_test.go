@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -16,7 +17,7 @@ import (
 // takesItsFiles checks DiskBytes against the files, once the background is idle.
 func (l *testLog) takesItsFiles() {
 	l.t.Helper()
-	l.settle()
+	synctest.Wait()
 	var want int64
 	for name, data := range l.files() {
 		if name != segment.LockName && name != "notes.tmp" {
@@ -29,33 +30,34 @@ func (l *testLog) takesItsFiles() {
 func TestDiskBytesFollowsTheFiles(t *testing.T) {
 	for _, opts := range []Options{{}, {Sync: SyncNone}, {KeepReady: true}, {FirstSegmentSize: small, GrowTo: 4 * small}} {
 		opts.SegmentSize = 4 * small
-		l := open(t, opts)
-		l.takesItsFiles()
-		put(t, l.fs, "log/notes.tmp", "of somebody else")
-		recycles := false
-		for range 4 {
-			l.fill(400).takesItsFiles()
-			l.truncateFront(l.LastLSN() - 10)
+		bubble(t, opts, func(t *testing.T, l *testLog) {
 			l.takesItsFiles()
-			recycles = recycles || slices.ContainsFunc(list(t, l.fs, "log"), func(name string) bool {
-				return strings.HasPrefix(name, "0") && strings.HasSuffix(name, segment.TempExt)
-			})
-		}
-		require.True(t, recycles || opts.Sync == SyncNone || opts.GrowTo != 0, "the test needs a recycled file")
-		l.append(strings.Repeat("larger than a segment", 3000)).takesItsFiles()
-		l.truncateBack(l.LastLSN() - 3)
-		l.takesItsFiles()
-		l.spaceLeft(1000)
-		require.False(t, l.tries(1<<20))
-		l.takesItsFiles()
-		l.spaceLeft(-1)
-		require.NoError(t, l.Reclaim(ctx))
-		l.takesItsFiles()
-		l.close()
-		l.takesItsFiles()
-		require.ErrorIs(t, second(l.DiskBytes()), ErrClosed)
-		l.openAgain().holds(l.Bounds())
-		l.fill(1).takesItsFiles()
+			put(t, l.fs, "log/notes.tmp", "of somebody else")
+			recycles := false
+			for range 4 {
+				l.fill(400).takesItsFiles()
+				l.truncateFront(l.LastLSN() - 10)
+				l.takesItsFiles()
+				recycles = recycles || slices.ContainsFunc(list(t, l.fs, "log"), func(name string) bool {
+					return strings.HasPrefix(name, "0") && strings.HasSuffix(name, segment.TempExt)
+				})
+			}
+			require.True(t, recycles || opts.Sync == SyncNone || opts.GrowTo != 0, "the test needs a recycled file")
+			l.append(strings.Repeat("larger than a segment", 3000)).takesItsFiles()
+			l.truncateBack(l.LastLSN() - 3)
+			l.takesItsFiles()
+			l.spaceLeft(1000)
+			require.False(t, l.tries(1<<20))
+			l.takesItsFiles()
+			l.spaceLeft(-1)
+			require.NoError(t, l.Reclaim(ctx))
+			l.takesItsFiles()
+			l.close()
+			l.takesItsFiles()
+			require.ErrorIs(t, second(l.DiskBytes()), ErrClosed)
+			l.openAgain().holds(l.Bounds())
+			l.fill(1).takesItsFiles()
+		})
 	}
 }
 
