@@ -72,7 +72,7 @@ func firstOf(p commit.Place, err error) (LSN, error) {
 // [Log.AppendContext] can end that wait. It copies data.
 //
 // If nobody waits, the log writes the record within about 1 ms. The next sync covers it, and starts
-// within Options.SyncEvery. Under SyncNone the log starts one only when several segments are full.
+// within Options.SyncEvery. Under SyncNone the log starts one only after a segment is full.
 //
 // The errors are those of [Log.Append], except for ErrUnknownOutcome, which Wait returns. If the log
 // loses the record, for example on a full disk, it refuses appends until a Wait or a Sync has returned that error.

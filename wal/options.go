@@ -36,7 +36,7 @@ const (
 
 	// SyncNone: an append returns once the operating system has it. A process crash loses no
 	// append. A power loss loses the appends that no sync has covered. The log syncs when a Sync or
-	// a Wait asks for it, and when several segments are full. At most 17 segments are not synced.
+	// a Wait asks for it, and at most 30 s after a segment is full. At most 17 segments are not synced.
 	// Records that are dropped before a sync need not reach the disk: see [Log.TruncateSaved].
 	SyncNone
 )

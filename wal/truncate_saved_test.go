@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -155,6 +156,16 @@ func TestLogThatDropsNothingSyncsItsFullSegments(t *testing.T) {
 			l.fill(1)
 			synctest.Wait()
 		}
+	})
+}
+
+func TestFullSegmentWaitsForItsSyncForHalfAMinute(t *testing.T) {
+	bubble(t, Options{Sync: SyncNone, SegmentSize: small}, func(t *testing.T, l *testLog) {
+		l.fillSegments(2)
+		pass(29 * time.Second)
+		require.Zero(t, l.DurableLSN())
+		pass(2 * time.Second)
+		require.Equal(t, l.LastLSN(), l.DurableLSN())
 	})
 }
 

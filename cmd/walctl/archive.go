@@ -39,7 +39,7 @@ It also exits with 2 if the store has lost an object. Any missed byte of a dropp
 segment makes a gap, even if it belongs to no record.
 
 archive uploads only the records that the log's files prove durable. Under SyncNone it
-lags until the program syncs or fills several segments. It stores no snapshots.
+lags until the program syncs, or up to 30 s after a full segment. It stores no snapshots.
 
 An archive has one writer. A writer counts as running until it closes, or has been silent
 for 90 seconds. archive does not take the place of the log's own program while that runs.

@@ -42,8 +42,8 @@ func TestFollowerUploadsOnlyWhatIsProvedDurable(t *testing.T) {
 		m.write(3)
 		m.ok(m.archiver.Sync(t.Context()))
 		require.Equal(t, "a1-a2", m.restores(RestoreOptions{}))
-		m.write(100) // a seal proves a segment
-		pass(time.Second)
+		m.write(100) // a seal proves a segment, which may wait 30 s for its sync
+		pass(31 * time.Second)
 		archived := m.archiver.Status().Archived
 		require.True(t, m.Segments()[len(m.Segments())-1].First-1 <= archived && archived <= m.DurableLSN(), "%d", archived)
 	}, beside, func(m *machine) { m.logOpts.Sync = wal.SyncNone })

@@ -37,6 +37,7 @@ type due struct {
 	turned   time.Time // when the last turn ended
 	appended time.Time // when the last append was written; zero: the buffers were freed since
 	dirty    time.Time // with written != synced: when the oldest unsynced append was written
+	ended    time.Time // when the ended segments need a sync; zero: there are none
 	unmarked bool      // no mark proves the last group
 	front    bool      // FRONT must name the newest segment
 }
@@ -45,6 +46,7 @@ type due struct {
 func (d *due) note(t *lead, now tail.State) {
 	d.turned = time.Now()
 	d.dirty = now.Dirty
+	d.ended = now.EndedDue
 	d.unmarked = now.Unmarked
 	d.front = now.FrontDue
 	if len(t.Work.Ops) > 0 {
@@ -150,8 +152,10 @@ func (l *Line) writeAt(now time.Time) (at time.Time, work bool) {
 		return at, false
 	case l.mu.written == l.mu.synced:
 		return l.mu.due.turned.Add(MarkAfter), l.mu.due.front || l.mu.due.unmarked
+	case l.SyncAfter == 0:
+		return l.mu.due.ended, !l.mu.due.ended.IsZero()
 	}
-	return l.mu.due.dirty.Add(l.SyncAfter), l.SyncAfter != 0
+	return l.mu.due.dirty.Add(l.SyncAfter), true
 }
 
 // Attend says that a caller soon waits for each append. So the flusher need not hurry to write them.

@@ -28,7 +28,7 @@ type Config struct {
 	First  int64         // size of the first segment, in bytes; 0: 128 KiB
 	Most   int64         // largest size of a segment, in bytes; one group may need more
 	Always bool          // the log syncs each group at once
-	Lazy   bool          // the log has no time limit for a sync
+	Lazy   bool          // no append has a time limit for its sync
 	Early  bool          // begin to make the next segment with the first write to the active one
 	Space  Space
 	Logger *slog.Logger

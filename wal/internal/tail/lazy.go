@@ -8,7 +8,7 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/chain"
 )
 
-// This file keeps records that are dropped soon away from the disk. It is for a lazy log, which has no time limit for a sync.
+// This file keeps records that are dropped soon away from the disk. It is for a lazy log, in which no append has a time limit for its sync.
 //
 // Such a log lets ended segments wait for their sync. If a truncation drops one meanwhile, the log deletes the file, and the
 // operating system never writes it. But FRONT may begin with a segment only once the opening of that segment is durable,
@@ -27,6 +27,9 @@ import (
 // lazyAhead is how many ended segments may wait without a sync. Appends can fill as many again during that sync.
 const lazyAhead = MaxAhead / 2
 
+// lazyFor is how long an ended segment may wait. Linux writes it to the disk by then, so more time would save nothing.
+const lazyFor = 30 * time.Second
+
 // worthEnding is how many unsynced bytes of dropped records cost more than the syncs that make a new segment.
 const worthEnding = 512 << 10
 
@@ -42,7 +45,15 @@ func (t *Tail) endedAreDue() bool {
 		}
 		unsynced += r.end - r.writer.Synced()
 	}
-	return len(t.retired) >= lazyAhead || unsynced > t.supply.Patience()
+	return len(t.retired) >= lazyAhead || unsynced > t.supply.Patience() || !time.Now().Before(t.endedDue())
+}
+
+// endedDue returns when the ended segments need a sync at the latest. It is zero if there are none.
+func (t *Tail) endedDue() time.Time {
+	if len(t.retired) == 0 {
+		return time.Time{}
+	}
+	return t.retired[0].since.Add(lazyFor)
 }
 
 // openingIsDue reports whether the active segment needs the sync of its opening, since it follows segments that wait.

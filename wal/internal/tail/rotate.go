@@ -107,7 +107,7 @@ func (t *Tail) follow(w *segment.Writer, opening segment.Opening, at int) {
 	switch newest := len(list) - 1; {
 	case at < 0 || at < newest:
 	case old != nil:
-		t.retired = append(t.retired, retired{writer: old, segment: list[at], next: next, end: pin.Length})
+		t.retired = append(t.retired, retired{writer: old, segment: list[at], next: next, since: time.Now(), end: pin.Length})
 	case t.undamaged && !t.passed && !t.front.Ended: // a checkpoint has no spare space, but it may have a seal
 		t.retired = append(t.retired, retired{segment: list[at], end: list[at].End.Load()})
 	}

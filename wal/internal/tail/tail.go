@@ -21,7 +21,7 @@ type Config struct {
 	Dir      vfs.LockedDir
 	Path     string        // of Dir
 	Relaxed  bool          // appends return before they are synced; syncs run without the lead
-	Lazy     bool          // with Relaxed: no sync is ever due for its age; see lazy.go
+	Lazy     bool          // with Relaxed: no append has a time limit for its sync; see lazy.go
 	Early    bool          // Finish leaves a segment ready; if none was left, Resume begins one
 	SlowSync time.Duration // the Tail logs syncs that take longer
 	Codec    *codec.Codec  // may be nil
@@ -102,6 +102,7 @@ type retired struct {
 	writer  *segment.Writer // nil: an earlier run wrote it
 	segment *chain.Segment
 	next    segment.Pin // id and salt of the next segment
+	since   time.Time   // with writer: when it ended
 	end     int64       // where the next segment says that this one ends
 }
 
@@ -145,6 +146,7 @@ type State struct {
 	Last                    LSN       // of the last written record
 	Durable                 LSN       // of the last durable record
 	Dirty                   time.Time // with Synced < Written: when the oldest unsynced op was written
+	EndedDue                time.Time // when the ended segments need a sync at the latest; zero: there are none
 	Unmarked                bool      // no mark claims the newest group
 	FrontDue                bool      // FRONT must still name the newest segment
 	Syncing                 bool      // a background sync runs
@@ -157,7 +159,7 @@ type State struct {
 // State returns the progress so far.
 func (t *Tail) State() State {
 	s := State{Handed: t.handed, Written: t.written.seq, Synced: t.synced.seq, Reset: t.reset, ResetTo: t.resetTo, Last: t.written.last, Durable: t.synced.last, Dirty: t.dirty,
-		Unmarked: t.active != nil && t.unmarked != 0, FrontDue: !t.frontDue.IsZero(), Syncing: t.syncer.running, WorthEnding: t.IsWorthEnding(), Ended: t.active == nil, Failed: t.failed}
+		Unmarked: t.active != nil && t.unmarked != 0, FrontDue: !t.frontDue.IsZero(), Syncing: t.syncer.running, WorthEnding: t.IsWorthEnding(), EndedDue: t.endedDue(), Ended: t.active == nil, Failed: t.failed}
 	if n := len(t.next.Segments); n > 0 {
 		s.Path = t.next.Segments[n-1].Path
 	}
