@@ -54,6 +54,9 @@ func (d *due) note(t *lead, now tail.State) {
 	}
 }
 
+// hasOldSegments reports whether the ended segments had waited long enough for their sync when the last turn ended.
+func (d *due) hasOldSegments() bool { return !d.ended.IsZero() && !d.turned.Before(d.ended) }
+
 func (f *flusher) start(l *Line) {
 	f.work = func() { f.run(l) }
 	f.timer = time.AfterFunc(time.Hour, func() {

@@ -18,7 +18,7 @@ package commit
 func (l *Line) beginSync(t *lead) (began bool) {
 	switch {
 	case !l.Relaxed, l.mu.failed != nil:
-	case t.durable, l.syncDue():
+	case t.durable, l.syncDue(), l.mu.due.hasOldSegments():
 		began = t.BeginSync()
 	default:
 		began = t.BeginUpkeep()

@@ -60,7 +60,7 @@ func (l *Line) conclude(t *lead, w want) (wakeList, step) {
 	l.room.Broadcast()
 	syncs := began && l.assignSync(t, w)
 	l.mu.freeLead = t
-	if next := l.nextLeader(); next != nil {
+	if next := l.nextLeader(l.mu.due.turned); next != nil {
 		wakes.add(next) // at the end: Go runs the goroutine that was woken last first
 	}
 	if syncs {
@@ -195,7 +195,7 @@ func (l *Line) dropLost(t *lead, now tail.State) {
 // passLead gives the lead to the oldest waiter that needs it, or wakes the flusher. Requires mu,
 // and that nobody leads.
 func (l *Line) passLead() {
-	w := l.nextLeader()
+	w := l.nextLeader(time.Now())
 	if w != nil {
 		w.wake <- struct{}{}
 	}
@@ -204,7 +204,7 @@ func (l *Line) passLead() {
 // nextLeader gives the lead to the oldest waiter that needs it, and returns that waiter. The caller
 // must wake it. If there is none, nextLeader wakes the flusher and returns nil. Committers that wait
 // for others do not need it. Requires mu, and that nobody leads.
-func (l *Line) nextLeader() *waiter {
+func (l *Line) nextLeader(now time.Time) *waiter {
 	if !l.gathers(l.mu.waiters.durable) {
 		l.mu.gather.stop()
 	}
@@ -213,7 +213,7 @@ func (l *Line) nextLeader() *waiter {
 		w.lead = l.take()
 		return w
 	}
-	l.wakeFlusher(time.Now())
+	l.wakeFlusher(now)
 	return nil
 }
 

@@ -33,7 +33,7 @@ const lazyFor = 30 * time.Second
 // worthEnding is how many unsynced bytes of dropped records cost more than the syncs that make a new segment.
 const worthEnding = 512 << 10
 
-// endedAreDue reports whether the ended segments need a sync now.
+// endedAreDue reports whether the ended segments need a sync now, whatever their age.
 func (t *Tail) endedAreDue() bool {
 	if !t.Lazy || len(t.retired) == 0 {
 		return len(t.retired) > 0
@@ -45,7 +45,7 @@ func (t *Tail) endedAreDue() bool {
 		}
 		unsynced += r.end - r.writer.Synced()
 	}
-	return len(t.retired) >= lazyAhead || unsynced > t.supply.Patience() || !time.Now().Before(t.endedDue())
+	return len(t.retired) >= lazyAhead || unsynced > t.supply.Patience()
 }
 
 // endedDue returns when the ended segments need a sync at the latest. It is zero if there are none.
