@@ -96,7 +96,7 @@ func TestSalvageGivesUpNoBatch(t *testing.T) {
 			require.NoError(t, errOf(vfs.Clone(diskFS{d}, diskFS{d}, "other/pebble", "db/pebble")))
 		},
 	} {
-		d, segment := written(t, 9, 0)
+		d, segment := written(t, 9, 6) // the log keeps the damaged batch, so it cannot pass it
 		o := on(d)
 		change(d, segment, o)
 		spoil(t, d, segment, 3, 9)

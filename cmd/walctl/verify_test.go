@@ -262,7 +262,7 @@ func TestVerifyWaitsOutAWriteOfFront(t *testing.T) {
 			looks := 0
 			writer := vfs.Wrap(mem, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 				if c.Op == vfs.List {
-					if looks++; looks == 3 { // the second listing is for the mark of a journal
+					if looks++; looks == 4 { // two listings are for the marks of an archive and of a journal
 						appendAll(t, l, "two")
 						if !stays {
 							write(t, mem, front, arrived)
