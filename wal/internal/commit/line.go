@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/detach"
@@ -163,6 +164,8 @@ type Line struct {
 	room     sync.Cond // on mu: an append that waits for room, or a truncation, may go on
 	flusher  flusher
 	detached detach.Group // of findEnd and Upkeep.Until
+
+	flooded atomic.Bool // see noteFlood; stored under mu
 
 	syncAside func()         // runs a sync for which no caller leads; a go statement with it allocates nothing
 	syncs     sync.WaitGroup // of those goroutines

@@ -65,3 +65,15 @@ func (l *Line) runSync(w want) step {
 	t.NoteSync()
 	return l.settle(t, w)
 }
+
+// noteFlood notes whether the queue, which a leader takes, comes mostly from callers that never wait, while committers do. Those
+// callers never block, so they keep the processors from the committers and from the sync. Until the flood ends, they park
+// for the lock instead of spinning. Requires mu.
+func (l *Line) noteFlood() {
+	const share = 4 // appends for each committer
+	q, committers := &l.mu.queue, l.mu.waiters.durable
+	flooded := l.Relaxed && committers > 0 && len(q.buf) > WriteSize/2 && len(q.ops) > share*committers
+	if flooded != l.flooded.Load() { // a store would move the cache line
+		l.flooded.Store(flooded)
+	}
+}

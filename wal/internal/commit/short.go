@@ -16,7 +16,11 @@ import (
 // enqueue sets w.seq, and returns the caller's next step.
 func (l *Line) enqueue(ctx context.Context, e *Entry, w *want) (Place, step, error) {
 	size := e.size()
-	l.mu.Lock()
+	if l.flooded.Load() {
+		l.mu.Mutex.Mutex.Lock() // without the spin
+	} else {
+		l.mu.Lock()
+	}
 	if e.Batch != nil || e.First != 0 && e.First != l.mu.next || !l.isShort(size, w) {
 		return l.enqueueLong(ctx, e, w)
 	}

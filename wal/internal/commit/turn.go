@@ -238,6 +238,7 @@ func (l *Line) begin(t *lead, w want) *lead {
 		t.leader = asCommitter
 	}
 	t.Work = tail.Work{Buf: q.buf, Ops: q.ops, Sync: t.durable && !l.Relaxed}
+	l.noteFlood()
 	l.mu.taken = l.mu.seq
 	l.mu.turn = q.ops
 	l.mu.turnBuf = q.buf
