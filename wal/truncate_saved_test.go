@@ -225,6 +225,7 @@ func (p lazyPromise) check(t *testing.T, o Options) {
 	t.Helper()
 	l, err := Open("log", &o)
 	require.NoError(t, err)
+	require.Empty(t, l.Recovery().Passed, "a power loss is no damage")
 	first, last := l.FirstLSN(), l.LastLSN()
 	require.True(t, p.first <= first && first <= p.saved && p.durable <= last, "%d to %d, promised %+v", first, last, p)
 	require.Equal(t, strings.TrimPrefix(fmt.Sprint(last-last%lazyMetaEvery), "0"), string(l.Meta()))
@@ -241,7 +242,7 @@ func TestPowerLossInALazyLogKeepsEachPromise(t *testing.T) {
 	for seed := range uint64(scale.Pick(t, 6, 12, 60, 60)) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
-			o := Options{Sync: SyncNone, SegmentSize: 2 * small}
+			o := Options{Sync: SyncNone, SegmentSize: 2 * small, PassDamage: seed%4 >= 2}
 			if seed%2 == 1 {
 				o.Codec = encrypting(t, 1)
 			}

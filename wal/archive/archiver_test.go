@@ -115,6 +115,21 @@ func TestAwaitArchiveHoldsFromOpen(t *testing.T) {
 	}, func(m *machine) { m.logOpts.AwaitArchive = true })
 }
 
+func TestRecordsThatAreDroppedUnsyncedStillReachTheArchive(t *testing.T) {
+	scenario(t, func(t *testing.T, m *machine) {
+		m.save(2)
+		m.link.down()
+		m.write(200)
+		m.ok(m.TruncateSaved(200))
+		m.kill()
+		m.disk = m.disk.State().Oldest().Disk()
+		m.link.up()
+		m.open()
+		m.start()
+		require.Equal(t, "a1-a202", m.restores(RestoreOptions{First: 1}))
+	}, func(m *machine) { m.logOpts.Sync = wal.SyncNone })
+}
+
 func TestHoldCoversTheRecordsAfterATruncationAtTheBack(t *testing.T) {
 	scenario(t, func(t *testing.T, m *machine) {
 		m.save(200)
