@@ -4,6 +4,7 @@ package shellquote
 import (
 	"runtime"
 	"strings"
+	"unicode"
 )
 
 // Word returns text as one word of a command that a person pastes into a shell. The verb %q is not enough for that,
@@ -22,14 +23,23 @@ func posixWord(text string) string {
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
+// PowerShell takes typographic quotes for plain ones. Between single quotes, each kind of those is written twice.
+const (
+	singleQuotes = "'‘’‚‛"
+	doubleQuotes = `"“”„`
+)
+
 // windowsWord quotes for both cmd.exe and PowerShell. They have only double quotes in common, between which each expands
 // other characters. A word with one of those is quoted for PowerShell alone.
 func windowsWord(text string) string {
 	switch {
 	case isPlain(text, `\/:._-+=`):
 		return text
-	case strings.ContainsAny(text, "\"$`%\n"):
-		return "'" + strings.ReplaceAll(text, "'", "''") + "'"
+	case strings.ContainsAny(text, doubleQuotes+"$`%\n"):
+		for _, quote := range singleQuotes {
+			text = strings.ReplaceAll(text, string(quote), string(quote)+string(quote))
+		}
+		return "'" + text + "'"
 	}
 	last := text[len(strings.TrimRight(text, `\`)):] // a single backslash would escape the quote
 	return `"` + text + last + `"`
@@ -38,8 +48,7 @@ func windowsWord(text string) string {
 // isPlain reports whether text is a word of letters, digits and those signs.
 func isPlain(text, signs string) bool {
 	needsQuotes := func(r rune) bool {
-		isLetterOrDigit := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r > 0x7f
-		return !isLetterOrDigit && !strings.ContainsRune(signs, r)
+		return !unicode.In(r, unicode.Letter, unicode.Mark, unicode.Digit) && !strings.ContainsRune(signs, r)
 	}
 	return text != "" && !strings.ContainsFunc(text, needsQuotes)
 }

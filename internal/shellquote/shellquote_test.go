@@ -37,6 +37,11 @@ func TestWindowsGetsTheQuotesOfItsShells(t *testing.T) {
 		``:                     `""`,
 		`\\wsl$\Ann's`:         `'\\wsl$\Ann''s'`,
 		`%TEMP%`:               `'%TEMP%'`,
+		`C:\größe`:             `C:\größe`,
+		`C:\Ann’s`:             `"C:\Ann’s"`,
+		`C:\“;old;”`:           `'C:\“;old;”'`,
+		`$‘a’`:                 `'$‘‘a’’'`,
+		"no\u00a0break":        "\"no\u00a0break\"",
 	} {
 		require.Equal(t, want, windowsWord(text))
 	}
