@@ -48,6 +48,9 @@ func (s *Scanner) PassDropped(first, end LSN) (passed, mayHideMeta bool) {
 	if !s.ended || s.stop.Kind != StopInvalid || s.next == 0 || s.next >= first {
 		return false, false
 	}
+	if s.stop.Off >= s.limit { // nothing is left to pass: a truncation at the back may end a segment within a group
+		return false, false
+	}
 	groupEnd, inGroup := s.GroupEnd()
 	mayHideMeta = s.group.Frames > s.group.Records
 	if inGroup && s.stop.Off > s.begin {

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/internal/chain"
 )
 
 // Records that TruncateFront has dropped stay in their segment for a while. They must cost nothing there.
@@ -166,6 +167,21 @@ func TestVerificationListsDamageToDroppedRecords(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, plan.Report.Harmless, 1)
 	require.Equal(t, LSN(25), plan.Report.Harmless[0].LSN)
+}
+
+// The log keeps a segment of dropped records for its archive.
+func TestEndWithinAGroupOfDroppedRecordsIsNoDamage(t *testing.T) {
+	l := open(t, oneSegment)
+	l.chain.Holds.Add(chain.NewSegmentHold("archive"))
+	l.batch(10, nil)
+	l.truncateBack(5)
+	l.fill(3).truncateFront(8)
+	require.Len(t, l.Segments(), 2)
+	l.close()
+	plan, err := recovery.Examine(recovery.Config{FS: l.fs, Dir: "log", Full: true})
+	require.NoError(t, err)
+	require.NoError(t, plan.Refusal())
+	require.Empty(t, plan.Report.Harmless)
 }
 
 func TestDamageThatReachesALiveRecordIsRefused(t *testing.T) {
