@@ -536,8 +536,8 @@ func TestOpenedLogsAgreeWithTheSecondDecoder(t *testing.T) {
 	for k, c := range all {
 		eachChunk(t, c, images, 64, func(w *damageWorker, from, to int64) {
 			for i := from; i < to; i++ {
-				d := c.forge(rand.New(rand.NewPCG(uint64(i), uint64(k))))
-				if what := w.compare(d, seen); what != "" && seen.add("disagreements") <= 20 {
+				d, summed := c.forge(rand.New(rand.NewPCG(uint64(i), uint64(k))))
+				if what := w.compare(d, summed, seen); what != "" && seen.add("disagreements") <= 20 {
 					t.Errorf("%s: image %d: %s: %s", c.name, i, d.what, what)
 				}
 			}
@@ -548,19 +548,30 @@ func TestOpenedLogsAgreeWithTheSecondDecoder(t *testing.T) {
 	for _, what := range []string{"opened", "damaged", "newer", "torn", "short"} {
 		require.NotZero(t, seen.of[what], what)
 	}
+	require.True(t, images < 200 || seen.of["harmless"] > 0, "no damage was passed")
 }
 
 // compare returns how a recovery and the second decoder differ about the damaged log, or "". It
 // counts what the second decoder says.
-func (w *damageWorker) compare(d damaged, seen *counts) string {
+func (w *damageWorker) compare(d damaged, summed []string, seen *counts) string {
 	w.at(d.what)
 	for name, data := range d.files {
 		w.put(name, data)
 	}
 	defer w.restore()
+	plan, err := recovery.Examine(recovery.Config{FS: w.mem, Dir: corpusDir, Full: true})
+	if err == nil && len(plan.Report.Harmless) > 0 {
+		if why := w.unmendable(plan.Report.Harmless, summed); why != "" {
+			seen.add("not compared: " + why)
+			return ""
+		}
+		seen.add("harmless")
+		if d, err = w.mend(d, plan.Report.Harmless); err != nil {
+			return err.Error()
+		}
+	}
 	l, undo := w.read2(d)
 	defer undo()
-	plan, err := recovery.Examine(recovery.Config{FS: w.mem, Dir: corpusDir, Full: true})
 	seen.add([...]string{"opened", "damaged", "newer"}[l.Verdict])
 	if l.Torn {
 		seen.add("torn")
@@ -587,6 +598,8 @@ func (w *damageWorker) undecided(d damaged, l refdecoder.Log, plan *recovery.Pla
 	switch {
 	case newer && l.Verdict != refdecoder.Newer && errors.Is(err, segment.ErrVersion):
 		return both
+	case l.Verdict != refdecoder.Newer && w.isNewerPastDropped(d, err):
+		return "a newer version follows damage to dropped records"
 	case l.Verdict == refdecoder.Newer && l.BadID != 0 && err == nil && namesAnother(plan, l.BadID):
 		return both
 	case front.Log != [16]byte{} && err == nil && frontLies(plan):
@@ -654,9 +667,9 @@ func disagree(plan *recovery.Plan, err error, l refdecoder.Log) string {
 }
 
 // forge damages one to three files, or sets fields to what they must not be, with checksums
-// that hold.
-func (c *corpus) forge(rng *rand.Rand) damaged {
-	d := damaged{files: map[string][]byte{}}
+// that hold. summed has the segments that have got new checksums.
+func (c *corpus) forge(rng *rand.Rand) (d damaged, summed []string) {
+	d.files = map[string][]byte{}
 	for range 1 + rng.IntN(3) {
 		name := c.names[rng.IntN(len(c.names))]
 		if rng.IntN(3) == 0 {
@@ -683,7 +696,11 @@ func (c *corpus) forge(rng *rand.Rand) damaged {
 		case l != nil && n < 6 && len(file) >= 4096:
 			f := &forger{rng: rng, file: file, salt: l.header.Salt}
 			f.spoil(l)
+			spoiled := slices.Clone(f.file)
 			f.sum(l)
+			if !bytes.Equal(spoiled, f.file) {
+				summed = append(summed, name)
+			}
 			file = f.file
 			d.what += name + " " + f.did
 		case n == 6 && rng.IntN(4) == 0:
@@ -707,7 +724,7 @@ func (c *corpus) forge(rng *rand.Rand) damaged {
 			break
 		}
 	}
-	return d
+	return d, summed
 }
 
 // field is one of a header.
