@@ -18,10 +18,10 @@ require (
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/client_model v0.6.3
 	github.com/schollz/progressbar/v3 v3.19.1
-	github.com/tidemark/tidemark v0.0.0-20270110133422-2e3eede89f65
-	github.com/tidemark/tidemark/adapter/etcdraft v0.0.0-20270110133422-2e3eede89f65
-	github.com/tidemark/tidemark/adapter/prometheus v0.0.0-20270110133422-2e3eede89f65
-	github.com/tidemark/tidemark/adapter/s3 v0.0.0-20270110133422-2e3eede89f65
+	github.com/tidemark/tidemark v0.0.0-20270110143239-6ad0c5c3cd19
+	github.com/tidemark/tidemark/adapter/etcdraft v0.0.0-20270110143239-6ad0c5c3cd19
+	github.com/tidemark/tidemark/adapter/prometheus v0.0.0-20270110143239-6ad0c5c3cd19
+	github.com/tidemark/tidemark/adapter/s3 v0.0.0-20270110143239-6ad0c5c3cd19
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.3
 	github.com/twmb/franz-go/pkg/kadm v1.20.0

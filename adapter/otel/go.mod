@@ -9,8 +9,8 @@ replace (
 
 require (
 	github.com/dustin/go-humanize v1.1.0
-	github.com/tidemark/tidemark v0.0.0-20270110133422-2e3eede89f65
-	github.com/tidemark/tidemark/adapter/compress v0.0.0-20270110133422-2e3eede89f65
+	github.com/tidemark/tidemark v0.0.0-20270110143239-6ad0c5c3cd19
+	github.com/tidemark/tidemark/adapter/compress v0.0.0-20270110143239-6ad0c5c3cd19
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/collector/component v1.72.0
 	go.opentelemetry.io/collector/component/componentstatus v0.166.0

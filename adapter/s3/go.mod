@@ -10,7 +10,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/credentials v1.22.3
 	github.com/aws/aws-sdk-go-v2/service/s3 v1.116.1
 	github.com/aws/smithy-go v1.32.0
-	github.com/tidemark/tidemark v0.0.0-20270110133422-2e3eede89f65
+	github.com/tidemark/tidemark v0.0.0-20270110143239-6ad0c5c3cd19
 	github.com/stretchr/testify v1.12.1
 )
 

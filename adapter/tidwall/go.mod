@@ -3,7 +3,7 @@ module github.com/tidemark/tidemark/adapter/tidwall
 go 1.25.0
 
 require (
-	github.com/tidemark/tidemark v0.0.0-20270110133422-2e3eede89f65
+	github.com/tidemark/tidemark v0.0.0-20270110143239-6ad0c5c3cd19
 	github.com/stretchr/testify v1.12.1
 	github.com/tidwall/wal v1.2.1
 )

@@ -5,9 +5,9 @@ go 1.25.0
 require (
 	github.com/dustin/go-humanize v1.1.0
 	github.com/schollz/progressbar/v3 v3.19.1
-	github.com/tidemark/tidemark v0.0.0-20270110133422-2e3eede89f65
-	github.com/tidemark/tidemark/adapter/compress v0.0.0-20270110133422-2e3eede89f65
-	github.com/tidemark/tidemark/adapter/s3 v0.0.0-20270110133422-2e3eede89f65
+	github.com/tidemark/tidemark v0.0.0-20270110143239-6ad0c5c3cd19
+	github.com/tidemark/tidemark/adapter/compress v0.0.0-20270110143239-6ad0c5c3cd19
+	github.com/tidemark/tidemark/adapter/s3 v0.0.0-20270110143239-6ad0c5c3cd19
 	github.com/stretchr/testify v1.12.1
 	github.com/urfave/cli-docs/v3 v3.2.0
 	github.com/urfave/cli/v3 v3.14.0

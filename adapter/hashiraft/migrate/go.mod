@@ -6,8 +6,8 @@ require (
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
 	github.com/hashicorp/raft-wal v0.4.2
-	github.com/tidemark/tidemark v0.0.0-20270110133422-2e3eede89f65
-	github.com/tidemark/tidemark/adapter/hashiraft v0.0.0-20270110133422-2e3eede89f65
+	github.com/tidemark/tidemark v0.0.0-20270110143239-6ad0c5c3cd19
+	github.com/tidemark/tidemark/adapter/hashiraft v0.0.0-20270110143239-6ad0c5c3cd19
 	github.com/stretchr/testify v1.12.1
 	go.etcd.io/bbolt v1.4.3
 )
