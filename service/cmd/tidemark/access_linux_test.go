@@ -144,19 +144,27 @@ func (s setup) tryAsStranger(t *testing.T, server summary) (r rights) {
 	}
 	web := &http.Client{Transport: &http.Transport{TLSClientConfig: secure}}
 	defer web.CloseIdleConnections()
-	may := func(method, path string, body io.Reader) bool {
-		request, err := http.NewRequest(method, scheme+at(server.Listen, "--listen=:")+path, body)
+	ask := func(method, path, body string) (status int, answer []byte) {
+		request, err := http.NewRequest(method, scheme+at(server.Listen, "--listen=:")+path, strings.NewReader(body))
 		require.NoError(t, err)
 		response, err := web.Do(request)
 		require.NoError(t, err)
 		defer response.Body.Close()
-		text, _ := io.ReadAll(response.Body)
-		require.Contains(t, []int{200, 201, 401, 403}, response.StatusCode, "%s: %s", s, text)
-		return response.StatusCode < 400
+		answer, _ = io.ReadAll(response.Body)
+		return response.StatusCode, answer
 	}
-	r.Append = may("POST", "/v1/logs/default/records", strings.NewReader("x"))
-	r.Read = may("GET", "/v1/logs/default/records", nil)
-	r.Monitor = may("GET", "/metrics", nil) || may("GET", "/v1/status", nil)
+	may := func(method, path, body string) bool {
+		status, answer := ask(method, path, body)
+		for end := time.Now().Add(time.Minute); status == http.StatusServiceUnavailable && time.Now().Before(end); {
+			time.Sleep(10 * time.Millisecond) // a member listens before its partitions have a leader
+			status, answer = ask(method, path, body)
+		}
+		require.Contains(t, []int{200, 201, 401, 403}, status, "%s: %s", s, answer)
+		return status < 400
+	}
+	r.Append = may("POST", "/v1/logs/default/records", "x")
+	r.Read = may("GET", "/v1/logs/default/records", "")
+	r.Monitor = may("GET", "/metrics", "") || may("GET", "/v1/status", "")
 	if server.Kafka != "" {
 		r.Kafka = seesATopic(t, at(server.Kafka, "--kafka-listen=:"), secure)
 	}
